@@ -16,9 +16,10 @@ import type { Value, Version } from '../wire/messages/transaction.ts';
 import { isBuilt, requireBuilt } from './index-state.ts';
 import { checkLookup, warnOfFunction, warnOfSkipped } from './index-warnings.ts';
 import type { Moment } from './instant.ts';
-import type { Page } from './page-call.ts';
+import { asking, type Page } from './page-call.ts';
 import type { Pager } from './pages.ts';
 import { readAt, type Stored } from './point-read.ts';
+import { readMany } from './read-many.ts';
 import type { Row, RowOptions, RowSource } from './rows.ts';
 
 /** A page of entries is small, but its rows may be large, and a transaction can read only 1,000 of them. */
@@ -109,16 +110,21 @@ export function lookupSource(
       const isFirst = targets === null;
       const rows = Math.min(limit, options.pageSize ?? lookupPageRows);
       const page = await (isFirst ? firstPage(rows) : entries.next(rows));
-      const fetched = [...each<[EncodedKey, Version, Cell]>(unpackRows(page.rows), 3)].map(
-        async ([entry, version, value]): Promise<[EncodedKey, Target | null]> => {
-          const key = rowKeyIn(lookup.space.name, decodeOf(lookup.index.stateKey, value as Value));
-          if (key === null) return [entry, null];
-          const missingEntry = await missingEntryOf(lookup, entry, key, (own) =>
-            readAt(router, own, entries.moment, calls),
-          );
-          return [entry, { key, missingEntry, ...(await fetch(key, version)) }];
-        },
-      );
+      const found = [...each<[EncodedKey, Version, Cell]>(unpackRows(page.rows), 3)].map(([entry, version, value]) => ({
+        entry,
+        version,
+        key: rowKeyIn(lookup.space.name, decodeOf(lookup.index.stateKey, value as Value)),
+      }));
+      const keys = found.flatMap(({ key }) => key ?? []);
+      const past = isPresent || isLocal() ? null : await readMany(router, asking(router, calls), keys, entries.moment);
+      const fetched = found.map(async ({ entry, version, key }): Promise<[EncodedKey, Target | null]> => {
+        if (key === null) return [entry, null];
+        const missingEntry = await missingEntryOf(lookup, entry, key, (own) =>
+          readAt(router, own, entries.moment, calls),
+        );
+        const stored = past === null ? await fetch(key, version) : (past.get(key) ?? { version: 0, value: null });
+        return [entry, { key, missingEntry, ...stored }];
+      });
       targets = new Map(await Promise.all(fetched));
       if (isFirst && isPresent) await checkLookup(router, lookup, page.count === 0 && !isLocal());
       return page;

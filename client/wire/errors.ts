@@ -33,7 +33,7 @@ export const errorCodes = {
     definite: false, retryable: false, advice: 'The operation took effect, so do not repeat it; read the key for its current value.',
   },
   'operand-unsupported': { definite: true, retryable: false, advice: 'add, min and max need a number or a bigint, of the same kind as the stored value.' },
-  'transaction-too-large': { definite: true, retryable: false, advice: 'Split the work over several transactions.' },
+  'transaction-too-large': { definite: true, retryable: false, advice: 'Split the work over several transactions. One that only reads has no limits with { snapshot: true }.' },
   'invalid-argument': { definite: true, retryable: false, advice: 'Read the message: it names the argument and what is allowed.' },
   'history-gone': { definite: true, retryable: false, advice: 'List the current data and start again from there, or raise '
     + 'history.windowMs.' },

@@ -81,7 +81,7 @@ export function unhealed(cluster: SimCluster): string | null {
 }
 
 /** Every change has ended by itself: who was to leave is gone and knows it, and nobody keeps what has moved away. */
-function unfinishedChange({ roster: { view, outcasts }, nodes }: SimCluster): string | null {
+export function unfinishedChange({ roster: { view, outcasts }, nodes }: SimCluster): string | null {
   const statuses = [...nodes].map(([id, { status }]) => ({ id, epoch: status['epoch'], ...status['membership'] as ChangeStatus }));
   const odd = view.members.find(({ state, out }) => state !== 'in' || out !== undefined);
   const steward = `in epoch ${view.epoch}; waited for: ${statuses.flatMap(({ waitsFor }) => waitsFor).join('; ')}`;

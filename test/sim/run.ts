@@ -7,7 +7,7 @@ import { CallDemands } from './call-demands.ts';
 import { Chronicle } from './chronicle.ts';
 import { undisturbedMs, type Client } from '../../node/testing/client.ts';
 import { SimCluster, type MakeNode } from '../../node/testing/cluster.ts';
-import { differencesOnDisk, unhealed } from '../../node/testing/healing.ts';
+import { differencesOnDisk, unfinishedChange, unhealed } from '../../node/testing/healing.ts';
 import { EndorsementsAreValid } from '../../node/testing/monitor/rules/endorsements.ts';
 import { unreplicated } from '../../node/testing/replication.ts';
 import { Nemesis } from './nemesis.ts';
@@ -327,6 +327,9 @@ class Run {
   }
 
   async #compareDisks(): Promise<void> {
+    // An evacuation may have begun during the last reads.
+    const change = (): string | null => (this.#cluster.roster.hasChanged ? unfinishedChange(this.#cluster) : null);
+    await this.#until(() => change() === null, healingMsMax, () => `not-healed: after the last reads, ${change()}`);
     this.#cluster.stop();
     await this.#until(() => this.#cluster.ids.every((id) => !this.#cluster.isRunning(id)), farewellMsMax, () => 'no-stop: a node does not stop when it is asked to');
     this.#failures.push(...differencesOnDisk(this.#cluster).slice(0, differencesMax));

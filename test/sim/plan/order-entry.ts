@@ -5,9 +5,11 @@ import type { ClientPlan } from './clients.ts';
 export const orderEntryChance = 0.04;
 /** Of its runs that could have the previous release beside the present one. */
 export const previousReleaseChance = 0.3;
+/** Shorter ticks would cost more than the application. */
+export const tickIntervalMs = 30;
 
 /** A call costs as much as five operations of the other workloads. */
-const callsMax = 60;
+const callsMax = 48;
 
 export function withFewCalls(clients: readonly ClientPlan[]): ClientPlan[] {
   return clients.map((client) => {

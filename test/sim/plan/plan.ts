@@ -23,7 +23,7 @@ import { drawConditions, drawSites, longLatencyMs, slownessOf, type Conditions }
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
 import { withEncryption } from './encryption.ts';
 import { drawUnequalDistances, endorsedScale, withEndorsements } from './endorsed.ts';
-import { orderEntryChance, previousReleaseChance, withFewCalls } from './order-entry.ts';
+import { orderEntryChance, previousReleaseChance, tickIntervalMs, withFewCalls } from './order-entry.ts';
 import { drawHistory, drawReaders, type ReaderPlan } from './past.ts';
 import { absenceFaults, durationWithHealingMs, selfHealingChance, withSelfHealing } from './self-healing.ts';
 import { drawMixture, drawReleases, hasFirstRelease, type Mixture } from '../../../node/testing/plan/releases.ts';
@@ -129,7 +129,8 @@ function drawForOrders(options: PlanOptions): Plan {
   const mayMix = options.heals !== true && options.faults?.includes(access.name) !== true;
   const releases = options.releases ?? (mayMix && random.chance(previousReleaseChance) ? 'previous' : 'present');
   const plan = drawForKeys({ ...options, workload: 'order-entry', releases });
-  const shape = { ...plan.shape, history: drawHistory(random.fork('history'), plan.conditions, plan.workload) };
+  const timing = { ...plan.shape.timing, tickIntervalMs };
+  const shape = { ...plan.shape, timing, history: drawHistory(random.fork('history'), plan.conditions, plan.workload) };
   return { ...plan, shape, clients: withFewCalls(plan.clients), passerByPauseMs: null, crowds: [], readers: [] };
 }
 
@@ -145,18 +146,19 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
   const isLarge = random.fork('large').chance(largeCluster.chance);
   const unadapted = drawShape(random.fork('shape'), nodes ?? (isLarge ? largeCluster.nodes : undefined));
   const plain = endorsed ? withEndorsements(random.fork('endorsed'), unadapted, nodes) : unadapted;
+  const isCostly = name === 'order-entry';
   const scale = endorsed ? endorsedScale : 1;
   const founded = heals ? withSelfHealing(random.fork('self-healing'), plain, nodes) : plain;
   const drawn = hasChanges ? withChanges(ofChanges, founded) : founded;
   const conditions = {
-    ...(hasChanges || heals || endorsed ? drawBriskConditions : drawConditions)(random.fork('conditions'), machineIds(drawn)),
+    ...(hasChanges || heals || endorsed || isCostly ? drawBriskConditions : drawConditions)(random.fork('conditions'), machineIds(drawn)),
     ...(endorsed && { distances: drawUnequalDistances(random.fork('distances'), machineIds(drawn)) }),
     ...drawSites(random.fork('sites'), machineIds(drawn)),
   };
   const shape = { ...withPatience(drawn, conditions), releases: drawReleases(ofReleases, drawn.nodes, mixture), ...(mixture === 'present' && drawRegions(random.fork('regions'), drawn)) };
   const usual = Object.hasOwn(layerWorkloads, name) && name !== 'loads' ? durationWithLeasesMs : durationMs;
-  const { least, most } = heals ? durationWithHealingMs : hasChanges ? durationWithChangesMs : usual;
-  const lengthMs = Math.round(scale * (heals || endorsed ? Math.sqrt(slownessOf(conditions)) : slownessOf(conditions)) * least * (most / least) ** random.fork('duration').float());
+  const { least, most } = heals ? durationWithHealingMs : hasChanges || isCostly ? durationWithChangesMs : usual;
+  const lengthMs = Math.round(scale * (heals || endorsed || isCostly ? Math.sqrt(slownessOf(conditions)) : slownessOf(conditions)) * least * (most / least) ** random.fork('duration').float());
   const clients = drawClients(random.fork('clients'), shape, lengthMs, scale);
   const scene = {
     nodes: machineIds(shape), hasChanges, heals, knowsLogins: mixture === 'present',

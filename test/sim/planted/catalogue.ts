@@ -7,6 +7,7 @@ import { batchBugs } from './bugs/batches.ts';
 import { cachingBugs } from './bugs/caching.ts';
 import { collectingBugs } from './bugs/collecting.ts';
 import { compactingBugs } from './bugs/compacting.ts';
+import { consistentReadBugs } from './bugs/consistent-reads.ts';
 import { copyingBugs } from './bugs/copying.ts';
 import { decidingBugs } from './bugs/deciding.ts';
 import { encryptingBugs } from './bugs/encrypting.ts';
@@ -44,7 +45,7 @@ export const catalogue: readonly PlantedBug[] = [
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...localReadBugs, ...keepingBugs, ...joiningBugs, ...holdingBugs,
-  ...copyingBugs, ...compactingBugs,
+  ...copyingBugs, ...compactingBugs, ...consistentReadBugs,
   ...refillingBugs, ...soleReplicaBugs, ...shortcutBugs, ...evacuatingBugs,
   ...auditBugs, ...encryptingBugs,
   ...queueBugs, ...workflowBugs, ...gatewayBugs, ...ledgerBugs, ...backupBugs, ...loadingBugs,

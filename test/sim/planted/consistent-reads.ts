@@ -122,7 +122,6 @@ export const consistentReadScripts = {
   },
 
   'large values arrive in several pages': {
-    shape: { nodes: 1, replicationFactor: 1 },
     async run(scene) {
       const keys = keysUpTo(5);
       await setAll(scene.db, keys, new Uint8Array(300_000));
