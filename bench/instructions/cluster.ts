@@ -14,13 +14,14 @@ export type Product = typeof import('../../client/database.ts') &
   typeof import('../../client/keys/space.ts') &
   typeof import('../../node/config.ts') &
   typeof import('../../node/node.ts') &
+  typeof import('../../node/runtime/lmdb-table.ts') &
   typeof import('../../node/runtime/real-disk.ts') &
   typeof import('../../node/store/store.ts');
 
 /** The modules of a built checkout, 0.4.0 or later. */
 export async function productIn(directory: string): Promise<Product> {
   const client = ['database', 'options', 'connection/routing', 'keys/space'].map((name) => `client/${name}.js`);
-  const node = ['config', 'node', 'runtime/real-disk', 'store/store'].map((name) => `node/${name}.js`);
+  const node = ['config', 'node', 'runtime/lmdb-table', 'runtime/real-disk', 'store/store'].map((name) => `node/${name}.js`);
   const product = {};
   for (const file of [...client, ...node]) Object.assign(product, await load({ directory }, file));
   return product as Product;
@@ -45,7 +46,9 @@ export class InProcessCluster {
   readonly wallMs = (): number => startedAtMs + Math.floor(this.#loop.nowMs);
 
   async start(directory: string): Promise<void> {
-    const { checkConfig, Node, Store } = this.#product;
+    const { checkConfig, mapSizes, Node, Store } = this.#product;
+    // Valgrind's address space has no room for three tables of the usual size.
+    mapSizes.set(directory, 2 ** 30);
     const checked = checkConfig({ cluster: 'counted', nodes: members });
     if ('faults' in checked) throw new Error(JSON.stringify(checked.faults));
     // A node does not expose its store, and no request asks for just a checkpoint.

@@ -11,7 +11,7 @@ import { callCounts, loadWorkloads, sizes, type WorkloadName } from './workloads
 export type Section = Loop['counts'] & { readonly heapBytes: number };
 
 const [checkout, directory, ...names] = process.argv.slice(2) as [string, string, ...WorkloadName[]];
-const warmUpRounds = 3;
+const warmUpRounds = 5;
 
 const [product, loop, random] = [await productIn(checkout), new Loop(), new Random('instructions')];
 const cluster = new InProcessCluster(product, loop);

@@ -5,12 +5,12 @@ import { perform, upTo, type Inputs, type Kind, type Sizes } from '../order-entr
 import type { Library } from '../order-entry/rows.ts';
 
 /** The number of counted calls. */
-export const callCounts = { newOrder: 150, payment: 300, list: 200, put: 1_000, transfer: 800, get: 1_000 } as const;
+export const callCounts = { newOrder: 100, payment: 150, list: 100, put: 500, transfer: 400, get: 400 } as const;
 export type WorkloadName = keyof typeof callCounts;
 export const workloadNames = Object.keys(callCounts) as WorkloadName[];
 
 export const sizes: Sizes = { warehouses: 1, items: 1_000, districts: 10, customers: 30, names: 10, orders: 10 };
-const keys = 200;
+const keys = 100;
 
 /** Draws the input of a call, which is not counted, and returns the call. */
 export type Workload = (index: number) => () => Promise<unknown>;
