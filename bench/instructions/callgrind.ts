@@ -64,8 +64,8 @@ export async function runCounted(
     ...program,
   ];
   const running = run('valgrind', args, { cwd: directory });
-  // V8 chooses this path for the addresses of compiled functions.
-  const symbolFile = `/tmp/perf-${running.child.pid}.map`;
+  // V8 writes the addresses of compiled functions here on every machine, whatever TMPDIR says.
+  const symbolFile = path.join(path.sep, 'tmp', `perf-${running.child.pid}.map`);
   process.on('exit', () => {
     running.child.kill('SIGKILL');
     rmSync(symbolFile, { force: true });

@@ -16,12 +16,15 @@ export type Product = typeof import('../../client/database.ts') &
   typeof import('../../node/node.ts') &
   typeof import('../../node/runtime/lmdb-table.ts') &
   typeof import('../../node/runtime/real-disk.ts') &
+  typeof import('../../node/store/digests.ts') &
   typeof import('../../node/store/store.ts');
 
 /** The modules of a built checkout, 0.4.0 or later. */
 export async function productIn(directory: string): Promise<Product> {
   const client = ['database', 'options', 'connection/routing', 'keys/space'].map((name) => `client/${name}.js`);
-  const node = ['config', 'node', 'runtime/lmdb-table', 'runtime/real-disk', 'store/store'].map((name) => `node/${name}.js`);
+  const node = ['config', 'node', 'runtime/lmdb-table', 'runtime/real-disk', 'store/digests', 'store/store'].map(
+    (name) => `node/${name}.js`,
+  );
   const product = {};
   for (const file of [...client, ...node]) Object.assign(product, await load({ directory }, file));
   return product as Product;
@@ -62,6 +65,8 @@ export class InProcessCluster {
       const node = new Node(this.#runtime(id, path.join(directory, id)), checked.config, id);
       await new Promise<void>((resolve, reject) => node.start((error) => (error ? reject(error) : resolve())));
     }
+    // `atRest` also hashes the whole table's digests, which an ordinary checkpoint does not.
+    this.#product.Digests.prototype.whole = () => Buffer.alloc(16);
     await this.#loop.sleep(3_000);
   }
 

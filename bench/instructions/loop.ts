@@ -3,25 +3,17 @@
  * about the same for each event, and can be subtracted from a count.
  */
 import type { Connection, Timer } from '../../client/wire/environment.ts';
-import { EventQueue } from '../../node/testing/world/event-queue.ts';
 
 /** About that of a loopback socket. */
 const latencyMs = 0.1;
 
 class Event implements Timer {
   readonly atMs: number;
-  readonly sequence: number;
   action: (() => void) | null;
 
-  constructor(atMs: number, sequence: number, action: () => void) {
+  constructor(atMs: number, action: () => void) {
     this.atMs = atMs;
-    this.sequence = sequence;
     this.action = action;
-  }
-
-  /** It stays in the queue, and does nothing when it is due. */
-  get cancelled(): boolean {
-    return false;
   }
 
   cancel(): void {
@@ -33,14 +25,17 @@ export class Loop {
   nowMs = 0.5;
   /** On real nodes, each frame takes two system calls and each flush at least one. */
   readonly counts = { events: 0, frames: 0, flushes: 0 };
-  readonly #queue = new EventQueue<Event>();
+  /** The next event is last. Nearly all new events are due soon, so few others have to move for them. */
+  readonly #queue: Event[] = [];
   readonly #resolved = Promise.resolve();
-  #sequence = 0;
   #outside: Promise<unknown> | null = null;
 
   readonly after = (delayMs: number, action: () => void): Timer => {
-    const event = new Event(this.nowMs + Math.max(0, delayMs), this.#sequence++, action);
-    this.#queue.push(event);
+    const event = new Event(this.nowMs + Math.max(0, delayMs), action);
+    const queue = this.#queue;
+    let at = queue.push(event) - 1;
+    for (; at > 0 && queue[at - 1]!.atMs <= event.atMs; at--) queue[at] = queue[at - 1]!;
+    queue[at] = event;
     return event;
   };
 
