@@ -29,7 +29,8 @@ export class Bundling<Single extends Item, Packed extends Item = Single> {
     this.#byBundle = new Map(shapes.map((shape) => [shape.bundle, shape]));
   }
 
-  pack(items: readonly Single[]): (Single | Packed)[] {
+  pack(items: readonly Single[]): readonly (Single | Packed)[] {
+    if (items.length === 1) return items;
     const packed: Item[] = [];
     for (let at = 0; at < items.length;) {
       const first = items[at] as Item;
@@ -50,6 +51,7 @@ export class Bundling<Single extends Item, Packed extends Item = Single> {
   }
 
   unpack(packed: readonly (Single | Packed)[]): Single[] {
+    if (!packed.some((item) => this.#byBundle.has(item[0]))) return packed as Single[];
     const items: Item[] = [];
     for (const item of packed) {
       const shape = this.#byBundle.get(item[0]);

@@ -10,13 +10,13 @@
  * Byte strings of a decoded message are views of the frame and keep the whole of it alive: copy what lives long.
  * Encoded frames and bodies are in the same way views of a buffer that is shared with their neighbours.
  */
-import { Packr, Unpackr } from 'msgpackr';
 import { DtpError } from '../errors.ts';
 import { limits } from '../limits.ts';
 import { bodyFaultOf, faultOf } from './grammar.ts';
 import type { Body } from './transaction.ts';
 import type { Message } from './messages.ts';
-import { faultOfEncoding } from './scan.ts';
+import { BadEncoding, readPlain } from './plain-reader.ts';
+import { writePlain } from './plain-writer.ts';
 
 /** The bytes are no frame, body or value of ours. The message is ours and bounded: safe to log. */
 export class BadFrame extends DtpError {
@@ -26,13 +26,6 @@ export class BadFrame extends DtpError {
     super('bad-message', reason);
   }
 }
-
-/**
- * Integers beyond 32 bits leave as float 64, which holds them exactly up to 2^53 and is faster than a 64-bit integer;
- * they are read from either. `useToJSON` off: a status object with such a method would not arrive as it is.
- */
-const packr = new Packr({ useRecords: false, useToJSON: false, encodeUndefinedAsNil: true, variableMapSize: true });
-const unpackr = new Unpackr({ useRecords: false, mapsAsObjects: true, int64AsType: 'number' });
 
 /**
  * The frames that carry the messages, in order: one, unless they exceed a frame's target size or count.
@@ -58,7 +51,7 @@ export function encodeFrames(messages: readonly Message[], encode = encodeFrame)
 
 /** One frame of messages that are known to fit. */
 export function encodeFrame(messages: readonly Message[]): Uint8Array {
-  const frame = packr.pack(messages);
+  const frame = writePlain(messages);
   if (frame.length > limits.frameBytesMax) throw new Error(`a frame of ${frame.length} bytes, more than ${limits.frameBytesMax}`);
   return frame;
 }
@@ -70,13 +63,14 @@ export function encodeFrame(messages: readonly Message[]): Uint8Array {
 export function estimatedBytes(part: unknown): number {
   if (typeof part === 'number') return part >= 0 && part < 0x80 ? 1 : 9;
   if (typeof part === 'string') return part.length + 3;
-  if (part instanceof Uint8Array) return part.length + 5;
+  if (part === null || typeof part !== 'object') return 1;
   if (Array.isArray(part)) {
-    let sum = part.length < 0x10 ? 1 : 5;
-    for (let i = 0; i < part.length; i++) sum += estimatedBytes(part[i]);
+    const { length } = part;
+    let sum = length < 0x10 ? 1 : 5;
+    for (let i = 0; i < length; i++) sum += estimatedBytes(part[i]);
     return sum;
   }
-  return part !== null && typeof part === 'object' ? estimatedBytes(Object.entries(part)) : 1;
+  return part instanceof Uint8Array ? part.length + 5 : estimatedBytes(Object.entries(part));
 }
 
 /**
@@ -103,7 +97,7 @@ export function checkMessages(messages: readonly unknown[], version?: number): M
 
 /** A transaction's reads and writes as the opaque bytes that nodes carry and store. */
 export function encodeBody(body: Body): Uint8Array {
-  return packr.pack(body);
+  return writePlain(body);
 }
 
 /** Registered, because the embedded node has its own copy of this module. */
@@ -130,12 +124,9 @@ export function decodeBody(bytes: BodyBytes): Body {
 
 /** Whatever the bytes stand for. Throws BadFrame, and nothing else. */
 export function decodePlain(bytes: Uint8Array, what: string): unknown {
-  const fault = faultOfEncoding(bytes, limits.frameValuesMax);
-  if (fault !== null) throw new BadFrame(`${what} with ${fault}`);
   try {
-    return unpackr.unpack(bytes);
-  } catch {
-    // Well-formed, but not to this decoder's liking: a map whose keys are no strings, for one.
-    throw new BadFrame(`${what} that can't be decoded`);
+    return readPlain(bytes, limits.frameValuesMax);
+  } catch (error) {
+    throw error instanceof BadEncoding ? new BadFrame(`${what} with ${error.message}`) : error;
   }
 }

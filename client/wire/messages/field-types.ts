@@ -33,13 +33,14 @@ export const bool = check<boolean>((v) => typeof v === 'boolean');
 export const name = check<string>((v) => typeof v === 'string' && v.length <= limits.nameLengthMax);
 export const text = check<string>((v) => typeof v === 'string' && v.length <= 4_096);
 export const bytes = check<Uint8Array>((v) => v instanceof Uint8Array);
-const binaryString = /^[\0-\xff]*$/s;
+/** V8 knows without a scan that a string of one-byte characters has no match. */
+const aboveByte = /[^\0-\xff]/;
 export const key = check<Key>(
-  (v) => typeof v === 'string' && v.length <= limits.keyBytesMax && v.length > 0 && binaryString.test(v),
+  (v) => typeof v === 'string' && v.length <= limits.keyBytesMax && v.length > 0 && !aboveByte.test(v),
 );
 /** One end of a range. Unlike a key, it may be empty or sort after the longest key. */
 export const bound = check<Key>(
-  (v) => typeof v === 'string' && v.length <= limits.keyBytesMax + 1 && binaryString.test(v),
+  (v) => typeof v === 'string' && v.length <= limits.keyBytesMax + 1 && !aboveByte.test(v),
 );
 export const partitionBound = check<number>((v) => uint(v) && (v as number) <= limits.partitionsMax);
 export const value = check<Value>((v) => v === null || (v instanceof Uint8Array && v.length <= limits.valueBytesMax));

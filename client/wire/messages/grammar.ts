@@ -27,13 +27,12 @@ export function faultOf(message: unknown, version = 2): string | null {
   const fields = checksByTag[message[0]];
   if (fields === undefined || (version === 1 && message[0] >= firstTagOfVersion2))
     return `unknown message tag ${message[0]}`;
-  const tagName = tagNames.get(message[0]);
   const surplus = message.length - 1 - fields.length;
   if (surplus !== 0 && !(surplus === 1 && version > 1 && map(message.at(-1)))) {
-    return `${tagName} with ${message.length - 1} fields instead of ${fields.length}`;
+    return `${tagNames.get(message[0])} with ${message.length - 1} fields instead of ${fields.length}`;
   }
   for (let i = 0; i < fields.length; i++) {
-    if (!(fields[i] as Check)(message[i + 1])) return `${tagName} with a bad field ${i + 1}`;
+    if (!(fields[i] as Check)(message[i + 1])) return `${tagNames.get(message[0])} with a bad field ${i + 1}`;
   }
   return null;
 }

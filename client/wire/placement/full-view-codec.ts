@@ -6,7 +6,7 @@ import { Packr } from 'msgpackr';
 import { each } from '../messages/flat.ts';
 import type { FullView } from './full-view.ts';
 import { limits } from '../limits.ts';
-import { faultOfEncoding } from '../messages/scan.ts';
+import { BadEncoding, readPlain } from '../messages/plain-reader.ts';
 import type { Version } from '../messages/transaction.ts';
 import { validateView } from './view-check.ts';
 
@@ -23,7 +23,7 @@ export interface VersionedView {
 type MoveFields = [epoch: number, partition: number, added: number, removed: number, isSettled: number];
 type Encoded = Omit<FullView, 'moves'> & { readonly moves: readonly number[] };
 
-const packr = new Packr({ useRecords: false, mapsAsObjects: true, variableMapSize: true });
+const packr = new Packr({ useRecords: false, variableMapSize: true });
 
 export function encodeView(view: FullView): Uint8Array {
   const positions = new Map<string | null, number>(view.members.map(({ id }, position) => [id, position]));
@@ -36,10 +36,8 @@ export function encodeView(view: FullView): Uint8Array {
 
 /** Returns the view, or an error message. Only nodes write views, so this checks only what could mislead a reader. */
 export function decodeView(bytes: Uint8Array): FullView | string {
-  const fault = faultOfEncoding(bytes, limits.valueBytesMax);
-  if (fault !== null) return `a view with ${fault}`;
   try {
-    const encoded = packr.unpack(bytes) as Encoded;
+    const encoded = readPlain(bytes, limits.valueBytesMax) as Encoded;
     const routing = validateView(encoded);
     if (typeof routing === 'string') return routing;
     if (routing.replicas === undefined || !(encoded.needed <= routing.epoch)) return 'a view without its history';
@@ -52,7 +50,8 @@ export function decodeView(bytes: Uint8Array): FullView | string {
       isSettled: isSettled === 1,
     }));
     return { ...encoded, moves };
-  } catch {
+  } catch (error) {
+    if (error instanceof BadEncoding) return `a view with ${error.message}`;
     return 'a view that can’t be decoded';
   }
 }

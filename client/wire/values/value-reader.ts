@@ -1,7 +1,9 @@
 /** The decoder of values: trusts nothing, for what is stored was encoded by some client. The format is in value-types.ts. */
+import { Buffer } from 'node:buffer';
 import type { BytePool } from './byte-pool.ts';
 import { BadFrame } from '../messages/codec.ts';
 import { limits } from '../limits.ts';
+import { nameAt, nameBytesMax } from '../names.ts';
 import { dateMsMax, Extension } from './value-types.ts';
 
 /**
@@ -113,7 +115,7 @@ class Reader {
   /** Short plain ASCII character by character: a call into the engine costs more than that. */
   #string(length: number): string {
     const start = this.#skip(length);
-    if (length > 12) return this.#bytes.toString('utf8', start, this.#at);
+    if (length > 8) return this.#bytes.toString('utf8', start, this.#at);
     let string = '';
     for (let i = start; i < this.#at; i++) {
       const byte = this.#bytes[i] as number;
@@ -144,7 +146,7 @@ class Reader {
     this.#enter(2 * size, depth);
     const object: Record<string, unknown> = {};
     for (let i = 0; i < size; i++) {
-      const key = this.read(depth + 1);
+      const key = this.#name(depth + 1);
       if (typeof key !== 'string') throw bad('a map with a key that is not a string');
       const value = this.read(depth + 1);
       // Assigned, this one key would be the object's prototype.
@@ -152,6 +154,11 @@ class Reader {
       else object[key] = value;
     }
     return object;
+  }
+
+  #name(depth: number): unknown {
+    const length = (this.#bytes[this.#at] ?? 0) - 0xa0;
+    return length >= 0 && length <= nameBytesMax ? nameAt(this.#bytes, this.#skip(1 + length) + 1, length) : this.read(depth);
   }
 
   #enter(values: number, depth: number): void {

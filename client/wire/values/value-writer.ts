@@ -1,5 +1,6 @@
 /** The encoder of values: one pass, which refuses the unsupported where it meets it. The format is in value-types.ts. */
 import { types } from 'node:util';
+import { Buffer } from 'node:buffer';
 import { DtpError } from '../errors.ts';
 import { limits } from '../limits.ts';
 import { besides, changing, containers, describe, hole, keys, pathTo, tooDeep } from './value-path.ts';

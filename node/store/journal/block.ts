@@ -52,10 +52,10 @@ export function seal(payload: Buffer, segment: number, follows: Position, alloca
   block.writeUInt32LE(segment, 12);
   block.writeUInt32LE(follows.offset, 16);
   block.writeUInt32LE(follows.sequence, 20);
-  block.writeUInt32LE(checksum(block, 0, payload), 4);
   // One copy, then the pieces move apart from the last to the first: a copy per piece would allocate a view for each.
   const sectors = block.length / sectorBytes;
   block.set(payload, headerBytes);
+  block.writeUInt32LE(crc32(block.subarray(8, headerBytes + payload.length)), 4);
   block.fill(0, headerBytes + payload.length, sectors * pieceBytes);
   for (let sector = sectors - 1; sector >= 0; sector--) {
     if (sector > 0) block.copyWithin(sector * sectorBytes, sector * pieceBytes, (sector + 1) * pieceBytes);

@@ -10,8 +10,8 @@
  * A disk that refuses a write keeps everybody waiting and loses nothing: the records are still here, nobody was told of
  * them, and they are written again, whole, in another file (segments.ts), until the disk takes them.
  */
-import { Packr } from 'msgpackr';
 import type { Timer } from '../../../client/wire/environment.ts';
+import { writePlain } from '../../../client/wire/messages/plain-writer.ts';
 import { invariant } from '../../invariant.ts';
 import type { Disk } from '../../runtime/runtime.ts';
 import { blockBytes, seal, type Position } from './block.ts';
@@ -22,7 +22,6 @@ import { Segments } from './segments.ts';
 import type { Survey } from './survey.ts';
 import type { DiskHealth } from '../disk-health.ts';
 
-const packr = new Packr({ useRecords: false });
 /** A journal that stays in one segment for this long needs no extra spare files. */
 const idleAfterMs = 30_000;
 
@@ -201,7 +200,7 @@ export class Journal {
     const batch = this.#waiting.shift() as Batch;
     this.#underWay = batch;
     const level = this.#environment.format?.level ?? 1;
-    this.#attempt(packr.pack(level > 1 ? commonRecords.pack(batch.records) : batch.records));
+    this.#attempt(writePlain(level > 1 ? commonRecords.pack(batch.records) : batch.records));
   }
 
   #attempt(payload: Buffer): void {
