@@ -80,8 +80,10 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[])
   if (values.length > 0) lower.push(prefix + (type ?? (partTypeAt(encode(0n), prefix.length) as PartType)).from);
   if (type !== undefined) upper.push(prefix + type.to);
   const withoutValue = names.some((name) => name in bounds) ? 'unset' : 'unnamed';
+  const { from, to } = narrowest();
   return {
-    ...narrowest(),
+    from,
+    to,
     prefix,
     unlimited,
     boundType: type?.name,

@@ -193,7 +193,8 @@ export function indexesOf(space: string, by: unknown = {}, unique: unknown = [],
 export function rowKeyIn(space: string, entryValue: unknown): EncodedKey | null {
   if (!types.isUint8Array(entryValue) || entryValue.length > limits.keyBytesMax) return null;
   const row = Buffer.from(entryValue).toString('latin1');
-  return isTupleKey(row) && decodeParts(row).flat()[0] === space ? row : null;
+  const first = isTupleKey(row) ? decodeParts(row)[0] : undefined;
+  return (Array.isArray(first) ? first[0] : first) === space ? row : null;
 }
 
 function isPlainPart(part: unknown): part is PlainPart {

@@ -1,5 +1,6 @@
 /** Key parts and their decoder. A list decodes one key per row, so the library is used only for rare part types. */
 import { unpack } from 'fdb-tuple';
+import { codeAt } from '../wire/code-at.ts';
 import { DtpError } from '../wire/errors.ts';
 import { endOfPart, familyOf, partCode } from '../wire/placement/families.ts';
 import { featureMark, featureRange, isFeatureKey } from '../wire/placement/feature-range.ts';
@@ -28,7 +29,7 @@ export class KeyDecoder {
   readonly #parts: KeyPart[] = [];
 
   decode(encoded: EncodedKey): KeyPart[] {
-    if (encoded.charCodeAt(0) !== partCode.nested) return this.#read(encoded, 0, 0);
+    if (codeAt(encoded, 0) !== partCode.nested) return this.#read(encoded, 0, 0);
     if (this.#encodedFamily === null || !beginsWith(encoded, this.#encodedFamily)) {
       const family = familyOf(encoded);
       if (family === null) throw noKey(encoded);
@@ -50,7 +51,7 @@ export class KeyDecoder {
     const parts = this.#parts;
     let count = known;
     for (let at = from; at < encoded.length; count++) {
-      const code = encoded.charCodeAt(at);
+      const code = codeAt(encoded, at);
       let end = code === partCode.string ? endOfAscii(encoded, at) : 0;
       if (end > 0) {
         parts[count] = encoded.slice(at + 1, end - 1);
@@ -69,25 +70,25 @@ export class KeyDecoder {
 
 /** On slices of a page, `startsWith` and `indexOf` take several times as long. */
 function beginsWith(encoded: EncodedKey, bytes: Uint8Array): boolean {
-  for (let at = 0; at < bytes.length; at++) if (encoded.charCodeAt(at) !== bytes[at]) return false;
+  for (let at = 0; at < bytes.length; at++) if (codeAt(encoded, at) !== bytes[at]) return false;
   return true;
 }
 
 /** Returns the offset after the string at `at` if it is plain ASCII without escapes, otherwise 0. */
 function endOfAscii(encoded: EncodedKey, at: number): number {
   for (let i = at + 1; i < encoded.length; i++) {
-    const byte = encoded.charCodeAt(i);
+    const byte = codeAt(encoded, i);
     if (byte > 0x7f) break;
-    if (byte === 0) return i + 1 < encoded.length && encoded.charCodeAt(i + 1) === 0xff ? 0 : i + 1;
+    if (byte === 0) return i + 1 < encoded.length && codeAt(encoded, i + 1) === 0xff ? 0 : i + 1;
   }
   return 0;
 }
 
 /** To preserve order, the encoding flips the sign bit of positive numbers and all bits of negative ones. */
 function doubleAt(encoded: EncodedKey, at: number): number {
-  const flipped = encoded.charCodeAt(at) < 0x80 ? 0xff : 0;
-  double.setUint8(0, encoded.charCodeAt(at) ^ (flipped | 0x80));
-  for (let i = 1; i < 8; i++) double.setUint8(i, encoded.charCodeAt(at + i) ^ flipped);
+  const flipped = codeAt(encoded, at) < 0x80 ? 0xff : 0;
+  double.setUint8(0, codeAt(encoded, at) ^ (flipped | 0x80));
+  for (let i = 1; i < 8; i++) double.setUint8(i, codeAt(encoded, at + i) ^ flipped);
   return double.getFloat64(0);
 }
 

@@ -1,7 +1,7 @@
 /**
  * Keys: what a user names a value by, and the bytes it becomes.
  *
- * The encoding is FoundationDB's tuple layer (https://github.com/apple/foundationdb/blob/main/design/tuple.md), by the
+ * The encoding is FoundationDB's tuple layer (https://github.com/apple/foundationdb/blob/main/design/tuple.md), as in the
  * library `fdb-tuple`. It keeps order: encoded keys sort, byte by byte, as their tuples do, part by part, and a tuple
  * before every tuple it is a prefix of. Parts of different types sort as
  *
@@ -12,8 +12,11 @@
  */
 import { types } from 'node:util';
 import { pack } from 'fdb-tuple';
+import { Buffer } from 'node:buffer';
 import { inspect } from '../inspect.ts';
 import { decodeParts, type KeyPart } from './key-parts.ts';
+import { writeBinary } from '../wire/binary-string.ts';
+import { codeAt } from '../wire/code-at.ts';
 import { DtpError } from '../wire/errors.ts';
 import { partCode } from '../wire/placement/families.ts';
 import { featureMark, featureRange } from '../wire/placement/feature-range.ts';
@@ -29,22 +32,20 @@ export type { EncodedKey, KeyPart };
 const bigintBytesMax = 255;
 
 /**
+ * A key is put together here, because V8 would have to flatten a concatenation of its parts before the first use. The functions
+ * below return the position after their part. Past the longest key they only count.
+ */
+const scratch = Buffer.alloc(limits.keyBytesMax);
+
+/**
  * The key as it travels: a binary string, one character per byte.
  *
  * @throws DtpError `key-unsupported` (names the position and the type of the offending part) or `key-too-large`.
  */
 export function encodeKey(key: Key): EncodedKey {
-  let encoded: string;
-  if (typeof key === 'string') {
-    encoded = encodeString(key, 0, key);
-  } else {
-    if (!Array.isArray(key)) throw new DtpError('key-unsupported', `A key is a string or an array, not ${typeName(key)}.`, { key });
-    if (key.length === 0) throw new DtpError('key-unsupported', 'A key tuple needs at least one part.', { key });
-    encoded = Array.isArray(key[0]) ? encodeFamily(key[0], key) : encodePart(key[0], 0, key);
-    for (let position = 1; position < key.length; position++) encoded += encodePart(key[position], position, key);
-  }
-  if (encoded.length > limits.keyBytesMax) throw tooLarge(key, encoded.length);
-  return encoded;
+  const length = typeof key === 'string' ? writeString(0, key, 0, key) : writeTuple(key);
+  if (length > limits.keyBytesMax) throw tooLarge(key, length);
+  return scratch.toString('latin1', 0, length);
 }
 
 /** The key that `encodeKey` made this of; a tuple of one string comes back as that string. */
@@ -54,53 +55,83 @@ export function decodeKey(encoded: EncodedKey): Key {
   return parts.length === 1 && typeof only === 'string' ? only : parts;
 }
 
-function encodeFamily(parts: readonly unknown[], key: Key): string {
+function writeTuple(key: readonly KeyPart[]): number {
+  if (!Array.isArray(key)) throw new DtpError('key-unsupported', `A key is a string or an array, not ${typeName(key)}.`, { key });
+  // Copied before anything is written, because a proxy or a getter could encode another key.
+  const parts: unknown[] = key.slice();
+  if (parts.length === 0) throw new DtpError('key-unsupported', 'A key tuple needs at least one part.', { key });
+  let at = Array.isArray(parts[0]) ? writeFamily(parts[0].slice(), key) : writePart(0, parts[0], 0, key);
+  for (let position = 1; position < parts.length; position++) at = writePart(at, parts[position], position, key);
+  return at;
+}
+
+function writeFamily(parts: readonly unknown[], key: Key): number {
   if (parts.length === 0) throw unsupported(key, 0, 'an empty array, which is not a valid partition key');
-  let encoded = parts[0] === featureMark ? featureRange.from : `\x05${encodePart(parts[0], 0, key)}`;
-  for (let i = 1; i < parts.length; i++) encoded += encodePart(parts[i], 0, key);
-  return `${encoded}\0`;
+  scratch[0] = partCode.nested;
+  let at = parts[0] === featureMark ? writeEncoded(0, featureRange.from) : writePart(1, parts[0], 0, key);
+  for (let i = 1; i < parts.length; i++) at = writePart(at, parts[i], 0, key);
+  scratch[at] = partCode.end;
+  return at + 1;
 }
 
-function encodePart(part: unknown, position: number, key: Key): string {
-  switch (typeof part) {
-    case 'string':
-      return encodeString(part, position, key);
-    case 'number':
-      if (Number.isNaN(part)) throw unsupported(key, position, 'NaN, which can’t be ordered');
-      return encodeNumber(part === 0 ? 0 : part);
-    case 'bigint':
-      return encodeBigint(part, position, key);
-    case 'boolean':
-      return binary(pack([part]));
-    default:
-      if (types.isUint8Array(part)) return binary(pack([Buffer.from(part.buffer, part.byteOffset, part.byteLength)]));
-      throw unsupported(key, position, typeName(part));
+function writePart(at: number, part: unknown, position: number, key: Key): number {
+  if (typeof part === 'string') return writeString(at, part, position, key);
+  if (typeof part === 'number') {
+    if (Number.isNaN(part)) throw unsupported(key, position, 'NaN, which can’t be ordered');
+    return writeNumber(at, part === 0 ? 0 : part);
   }
+  if (typeof part === 'bigint') return writeEncoded(at, encodeBigint(part, position, key));
+  if (typeof part === 'boolean') return writeEncoded(at, binary(pack([part])));
+  if (types.isUint8Array(part)) return writeBytes(at, partCode.bytes, part);
+  throw unsupported(key, position, typeName(part));
 }
 
-/** Plain ASCII, as nearly all parts are, is its own encoding between two marks: some twenty times cheaper than the general way. */
-function encodeString(part: string, position: number, key: Key): string {
+function writeEncoded(at: number, encoded: string): number {
+  if (at + encoded.length <= scratch.length) writeBinary(scratch, at, encoded);
+  return at + encoded.length;
+}
+
+/** Plain ASCII, as nearly all parts are, is its own encoding between two marks. */
+function writeString(at: number, part: string, position: number, key: Key): number {
+  const { length } = part;
   // Before the work: a part this long is too large in any encoding.
-  if (part.length > limits.keyBytesMax) throw tooLarge(key, part.length);
-  for (let i = 0; i < part.length; i++) {
-    const unit = part.charCodeAt(i);
+  if (length > limits.keyBytesMax) throw tooLarge(key, length);
+  scratch[at] = partCode.string;
+  for (let i = 0; i < length; i++) {
+    const unit = codeAt(part, i);
     if (unit === 0 || unit > 0x7f) {
       if (!(part as WellFormable).isWellFormed()) {
         throw unsupported(key, position, 'a string with half of a surrogate pair, which is not valid UTF-8');
       }
-      return binary(pack([part]));
+      return writeBytes(at, partCode.string, Buffer.from(part));
     }
+    scratch[at + 1 + i] = unit;
   }
-  return `\x02${part}\0`;
+  scratch[at + 1 + length] = partCode.end;
+  return at + length + 2;
 }
 
-const double = new DataView(new ArrayBuffer(8));
+function writeBytes(start: number, code: number, bytes: Uint8Array): number {
+  let at = start;
+  scratch[at++] = code;
+  for (let i = 0; i < bytes.length; i++) {
+    scratch[at++] = bytes[i] as number;
+    if (bytes[i] === partCode.end) scratch[at++] = 0xff;
+  }
+  scratch[at] = partCode.end;
+  return at + 1;
+}
 
-/** As the library does, without its buffers: positive numbers have their sign flipped, and negative ones all bits. */
-function encodeNumber(part: number): string {
-  double.setFloat64(0, part < 0 ? part : -part);
-  const byte = (at: number): number => double.getUint8(at) ^ (part < 0 ? 0xff : 0);
-  return String.fromCharCode(partCode.double, byte(0), byte(1), byte(2), byte(3), byte(4), byte(5), byte(6), byte(7));
+const fields = new DataView(scratch.buffer, scratch.byteOffset, scratch.length);
+
+/** Positive numbers have their sign flipped, and negative ones all bits. */
+function writeNumber(at: number, part: number): number {
+  const end = at + 9;
+  if (end > scratch.length) return end;
+  scratch[at] = partCode.double;
+  fields.setFloat64(at + 1, part < 0 ? part : -part);
+  if (part < 0) for (let i = at + 1; i < end; i++) scratch[i] = ~(scratch[i] as number);
+  return end;
 }
 
 function encodeBigint(part: bigint, position: number, key: Key): string {

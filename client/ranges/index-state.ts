@@ -20,6 +20,12 @@ const trustedUntil = new WeakMap<Router, WeakMap<Index, number>>();
 /** The answer for a snapshot cannot change. */
 const builtAt = new WeakMap<Moment, Set<Index>>();
 
+/** Whether `requireBuilt` would resolve without a request. */
+export function isKnownBuilt(router: Router, index: Index, moment: Moment): boolean {
+  if (moment.at !== NEWEST) return builtAt.get(moment)?.has(index) === true;
+  return router.nowMs() < (trustedUntil.get(router)?.get(index) ?? -Infinity);
+}
+
 /** @throws (rejects with) DtpError `index-not-built`. */
 export async function requireBuilt(
   router: Router,
@@ -27,12 +33,11 @@ export async function requireBuilt(
   moment: Moment,
   options: OperationOptions,
 ): Promise<void> {
+  if (isKnownBuilt(router, index, moment)) return;
   const trusted = trustedUntil.get(router) ?? new WeakMap<Index, number>();
   trustedUntil.set(router, trusted);
   const askedMs = router.nowMs();
   const isPresent = moment.at === NEWEST;
-  if (isPresent && askedMs < (trusted.get(index) ?? -Infinity)) return;
-  if (builtAt.get(moment)?.has(index) === true) return;
   if (await isBuilt(router, index, moment, options)) {
     if (isPresent) trusted.set(index, askedMs + trustMs);
     else builtAt.set(moment, new Set(builtAt.get(moment)).add(index));

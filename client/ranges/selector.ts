@@ -74,6 +74,7 @@ const conditionNames: Record<keyof Conditions<Key>, true> = {
   after: true,
   through: true,
 };
+const featureGap: Gap = { ...featureRange, hasUserKeys: false };
 const selectors = 'an array of first parts ([] for everything), { prefix }, { startsWith } or { start, end }';
 
 /** @throws DtpError `invalid-argument`, and what `encodeKey` throws. */
@@ -90,8 +91,14 @@ export function select(selector: Selector, partitions: number, share?: Share): S
   const [prefix, startsWith] = [keyOf(conditions.prefix), keyOf(conditions.startsWith)];
   const given = [prefix, startsWith, start, end, after, through].filter((key) => key !== undefined);
   if (given.every((key) => key === null)) throw invalid('selector', selectors, selector);
-  let from = start === undefined ? '' : encodeKey(start);
-  let to = end === undefined ? endOfKeys : encodeKey(end);
+  const bounds: Selection['bounds'][number][] = [];
+  const bound = (side: 'lower' | 'upper', key: Key): EncodedKey => {
+    const encoded = encodeKey(key);
+    bounds.push([side, encoded]);
+    return encoded;
+  };
+  let from = start === undefined ? '' : bound('lower', start);
+  let to = end === undefined ? endOfKeys : bound('upper', end);
   if (from > to) {
     const text = `selector: start ${inspect(start)} is after end ${inspect(end)}; start is the lower key, also in reverse.`;
     throw new DtpError('invalid-argument', text, { argument: 'selector', value: selector });
@@ -100,14 +107,14 @@ export function select(selector: Selector, partitions: number, share?: Share): S
     if (lower > from) from = lower;
     if (upper < to) to = upper;
   };
-  if (after !== undefined) narrow([keyBehind(encodeKey(after)), to]);
-  if (through !== undefined) narrow([from, keyBehind(encodeKey(through))]);
+  if (after !== undefined) narrow([keyBehind(bound('lower', after)), to]);
+  if (through !== undefined) narrow([from, keyBehind(bound('upper', through))]);
   const isWhole = isWholeSpace(prefix) || isWholeSpace(startsWith);
   if (prefix !== undefined && !isWholeSpace(prefix)) narrow(below(prefix));
   if (startsWith !== undefined && !isWholeSpace(startsWith)) narrow(beginningWith(startsWith));
   const typed = given.filter((key) => spaceOf(key) !== undefined) as (readonly KeyPart[])[];
   const space = spaceOf(typed[0]);
-  let gap: Gap = { ...featureRange, hasUserKeys: false };
+  let gap = featureGap;
   if (space !== undefined) {
     refuseMixed(selector, typed, isWhole);
     const [plain, families] = [below([space.name]), beginningWith([[space.name]])];
@@ -128,9 +135,7 @@ export function select(selector: Selector, partitions: number, share?: Share): S
     gap: parts.length === 2 ? gap : null,
     space,
     spaceWithoutFamilies: isBare ? (space?.name ?? null) : null,
-    bounds: [start, after, end, through].flatMap((key, i) =>
-      key === undefined ? [] : [[i < 2 ? 'lower' : 'upper', encodeKey(key)] as const],
-    ),
+    bounds,
   };
 }
 

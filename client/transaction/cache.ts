@@ -11,6 +11,7 @@
  * estimates for each space how likely a row is to be stale.
  */
 import { LRUCache } from 'lru-cache';
+import { Buffer } from 'node:buffer';
 import type { EncodedKey } from '../keys/keys.ts';
 import { hasExpiry } from '../wire/values/expiry.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';

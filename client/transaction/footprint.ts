@@ -248,7 +248,7 @@ export class Footprint {
     const allowed = limits.transactionRangesMax;
     if (this.#listed.length === allowed) this.#exceed('lists', allowed + 1, allowed);
     this.#grow(range.from.length + range.to.length);
-    const listed = { ...range, to: range.from, at: 0, gap };
+    const listed = { from: range.from, to: range.from, first: range.first, end: range.end, at: 0, gap };
     if (this.excess === null) this.#listed = [...this.#listed, listed];
     return listed;
   }
@@ -323,7 +323,7 @@ export class Footprint {
       if (entry.change !== null && what === 'all') changes.push(entry);
     }
     const plain = orderOf(reads.sort(byPartitionAndKey), changes.sort(byPartitionAndKey));
-    const order = this.wantsResults ? { ...plain, wantsResults: true } : plain;
+    const order = this.wantsResults ? { wantsResults: true, ...plain } : plain;
     return this.#listed === noRanges ? order : withRanges(order, this.#listed.filter(isSeen));
   }
 

@@ -357,7 +357,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     // Nodes commit what has listed by DTP, whatever the default of the cluster or of this handle.
     const hasListed = order.ranges.length > 0;
     if (this.#attempts <= reusingLossesMax && (hasListed || (order.reads.length > 0 && this.#footprint.keyCount > fewKeys))) {
-      order = { ...order, wantsChanges: true };
+      order = { wantsChanges: true, ...order };
     }
     const protocol = hasListed ? null : this.#protocol;
     const commit = new Commit(this.router, this, order, protocol, hasListed || order.reads.length > 0, reservation);

@@ -73,9 +73,12 @@ export function dropParse(bytes: Uint8Array): void {
 /** The opaque transaction body of the messages that carry one. */
 export function bodyOf(message: Message): Uint8Array | null {
   switch (message[0]) {
+    // These two arrive for every transaction, and `fieldsOf` would allocate.
     case Tag.prepare:
-    case Tag.promise:
+      return message[7];
     case Tag.decide:
+      return message[5];
+    case Tag.promise:
     case Tag.commit:
       return fieldsOf(message).body;
     default:
@@ -90,12 +93,13 @@ function parse(body: Body, partitionOf: (key: Key) => number): ParsedBody {
   const writePartitions = writeKeys.map(partitionOf);
   // Usually the same keys are read and written. Both lists then share each string, so that lookups hash it only once.
   let readsOtherKeys = false;
+  let writeOf: Map<Key, number> | undefined;
   const readPartitions = readKeys.map((key, i) => {
-    const written = writeKeys[i];
-    readsOtherKeys ||= key !== written;
-    if (key !== written) return partitionOf(key);
-    readKeys[i] = written;
-    return writePartitions[i] as number;
+    const write = key === writeKeys[i] ? i : (writeOf ??= positionsOf(writeKeys)).get(key);
+    readsOtherKeys ||= write === undefined;
+    if (write === undefined) return partitionOf(key);
+    readKeys[i] = writeKeys[write] as Key;
+    return writePartitions[write] as number;
   });
   const ranges = listed === undefined ? none : rangesOf(listed);
   const ofKeys = readsOtherKeys ? writePartitions.concat(readPartitions) : writePartitions;
@@ -107,11 +111,19 @@ function parse(body: Body, partitionOf: (key: Key) => number): ParsedBody {
 
 const none: never[] = [];
 
+function positionsOf(keys: readonly Key[]): Map<Key, number> {
+  const positions = new Map<Key, number>();
+  keys.forEach((key, i) => positions.set(key, i));
+  return positions;
+}
+
 function rangesOf(flat: readonly (Key | number)[]): ListedRange[] {
-  return Array.from({ length: flat.length / 5 }, (_, i) => {
-    const [from, to, first, end, at] = flat.slice(5 * i, 5 * i + 5) as [Key, Key, number, number, Version];
-    return { from, to, first, end, at };
-  });
+  const ranges: ListedRange[] = [];
+  for (let i = 0; i < flat.length; i += 5) {
+    const [from, to, first, end, at] = flat.slice(i, i + 5) as [Key, Key, number, number, Version];
+    ranges.push({ from, to, first, end, at });
+  }
+  return ranges;
 }
 
 function partitionsIn(ranges: readonly KeyRange[]): number[] {

@@ -116,7 +116,8 @@ export class Scans {
     const { at, isNewest, since, limit, range } = wanted;
     const tombstonesOf = since === null && limit > 0 && !isSingleKey(range) && !range.only ? [] : undefined;
     this.#begin(
-      { ...wanted, tombstonesOf },
+      // A spread that is followed by a new property gets a new hidden class each time, which slows all its readers.
+      Object.assign({}, wanted, { tombstonesOf }),
       isNewest ? Math.max(at, store.past.history.latest, clock.now - lag) : at,
       isNewest,
       false,

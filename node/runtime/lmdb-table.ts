@@ -14,6 +14,7 @@
  * (MDB_PANIC). The batches of lmdb-js never end then, and opening the file once more in the same process fails now and then (3.5,
  * tried with meta pages that could not be written), so it takes a new process.
  */
+import { Buffer } from 'node:buffer';
 import { statSync } from 'node:fs';
 import { constants, totalmem } from 'node:os';
 import { dirname, join, sep } from 'node:path';

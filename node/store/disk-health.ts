@@ -116,7 +116,9 @@ export class DiskHealth {
       if (name === 'journal') this.#lastFlushMs = tookMs;
       if (name === 'journal') this.flush.flushed(tookMs);
     }
-    Object.assign(part, { writingSinceMs: null, failuresInRow: 0, sinceMs: null });
+    part.writingSinceMs = null;
+    part.failuresInRow = 0;
+    part.sinceMs = null;
     if (sinceMs === null) return;
     this.#log.info({ part: name, forMs: Math.round(this.#clock.monotonicMs() - sinceMs) }, 'the disk takes writes again');
     this.#changed();

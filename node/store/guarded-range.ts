@@ -18,6 +18,8 @@ export interface GuardedRange {
   readonly from: Buffer;
   readonly to: Buffer;
   readonly isReverse?: boolean;
+  /** As for `Table.range`. `onSuspect` must not read the table then. */
+  readonly isLent?: boolean;
   /**
    * Called with the key of a row outside the range that is damaged or out of order: rows may be missing.
    * A caller that compares the rows with a digest needs none.
@@ -34,7 +36,7 @@ const tableEnd = Buffer.from([0xff]);
 export function* guardedRange(
   table: Table,
   partitionOf: (key: Key) => number,
-  { from, to, isReverse = false, onSuspect, onNear }: GuardedRange,
+  { from, to, isReverse = false, isLent = false, onSuspect, onNear }: GuardedRange,
 ): Generator<TableRow> {
   const isSound = ({ key, value }: TableRow): boolean => isIntact(key, value, partitionOf);
   const isAhead = ({ key }: TableRow): boolean => (isReverse ? key.compare(to) < 0 : key.compare(from) >= 0);
@@ -45,7 +47,9 @@ export function* guardedRange(
   if (near !== undefined) onNear?.(near.key);
   let expected = near !== undefined && isAhead(near) ? near.key : null;
 
-  for (const row of isReverse ? table.range(tableStart, to, true) : table.range(from, tableEnd)) {
+  for (const row of isReverse
+    ? table.range(tableStart, to, true, isLent)
+    : table.range(from, tableEnd, false, isLent)) {
     if (expected !== null && !row.key.equals(expected)) onSuspect?.(expected);
     expected = null;
     const isOver = isPast(row);

@@ -119,7 +119,7 @@ export class HoldIndex {
 
   /** The holds that will change a key in the range, each with one such key. */
   writersIn(range: KeyRange, counts: (key: Key, partition: number) => boolean): [Hold, Key][] {
-    for (let partition = range.first; partition < range.end; partition++) this.load(partition);
+    if (!this.isLoaded) for (let partition = range.first; partition < range.end; partition++) this.load(partition);
     const found: [Hold, Key][] = [];
     for (const hold of this.#all) {
       const key = hold.written.find((each) => contains(range, each, hold.partition) && counts(each, hold.partition));

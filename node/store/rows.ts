@@ -19,7 +19,8 @@
  *
  * Every other row, but those of the queue: a checksum (u32) over key and value, then the value.
  */
-import { codeAt } from '../../client/wire/code-at.ts';
+import { Buffer } from 'node:buffer';
+import { writeBinary } from '../../client/wire/binary-string.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import type { Allocate, Put } from '../runtime/runtime.ts';
 import { checksumOf, checksumOfRow, slotOf, slots } from './hash.ts';
@@ -47,10 +48,7 @@ export function dataKey(partition: number, slot: number, key: Key): Buffer {
 }
 
 function withKeyAt(bytes: Buffer, at: number, key: Key): Buffer {
-  const { length } = key;
-  // For a short key, a native call would cost more than the loop.
-  if (length > 64) bytes.write(key, at, 'latin1');
-  else for (let i = 0; i < length; i++) bytes[at + i] = codeAt(key, i);
+  writeBinary(bytes, at, key);
   return bytes;
 }
 

@@ -150,18 +150,18 @@ export class Versions {
   }
 
   install(partition: number, named: Key, version: Version, written: Value, origin: Origin = 'copy'): boolean {
-    const key = this.overlay.get(named)?.key ?? named;
+    const covered = this.overlay.get(named);
+    const key = covered?.key ?? named;
     const value = stamped(key, version, written);
-    const isNewer = this.#takeIfNewer(partition, key, version, value);
+    const isNewer = this.#takeIfNewer(partition, key, covered, version, value);
     if (origin === 'copy' || version <= this.tombstones.collected(partition)) return isNewer;
     const newest = isNewer ? version : this.head(key)?.version ?? 0;
     this.listener?.committed(partition, key, version, origin === 'expiry' && value === null ? EXPIRED : value, newest);
     return isNewer;
   }
 
-  #takeIfNewer(partition: number, key: Key, version: Version, value: Value): boolean {
+  #takeIfNewer(partition: number, key: Key, covered: OverlayEntry | undefined, version: Version, value: Value): boolean {
     invariant(Number.isSafeInteger(version) && version > 0, 'no version', version);
-    const covered = this.overlay.get(key);
     // Of what comes in by the thousands nobody will ask soon: it is to push nothing out of the cache.
     const before = covered ?? this.heads.get(key) ?? this.#headInTable(partition, key);
     if (version <= (before.version === 0 ? this.tombstones.collected(partition) : before.version)) return false;

@@ -10,7 +10,7 @@
  * All are functions of bytes laid out little-endian (a slot's: of the key's characters as UTF-8, which is how partitions
  * are cut too), the same on every machine: replicas compare them.
  */
-import { codeAt } from '../../wire/code-at.ts';
+import { writeBinary } from '../../wire/binary-string.ts';
 import type { Key } from '../../wire/messages/transaction.ts';
 import { xxh32OfBytes } from '../../wire/placement/xxh32.ts';
 import { xxh64 } from './xxh64.ts';
@@ -23,8 +23,10 @@ const tailBytes = 13;
 const scratchBytes = 4_096;
 const scratch = Buffer.alloc(scratchBytes);
 const fields = new DataView(scratch.buffer, scratch.byteOffset, scratchBytes);
-/** Up to here a loop is faster than a call into Node. */
-const loopBytesMax = 64;
+/** The key at the start of the scratch. A write hashes it up to three times. */
+let stagedKey: Key = '';
+const copied = new Uint8Array(scratchBytes);
+const copiedFields = new DataView(copied.buffer);
 const seedA = 0x6474_7031n;
 const seedB = 0x6474_7032n;
 
@@ -49,15 +51,15 @@ function stageTail(keyBytes: number, version: number, checksum: number, tombston
 }
 
 function stage(key: Key, version: number, checksum: number, tombstone: boolean): number {
-  const { length } = key;
-  if (length > loopBytesMax) scratch.write(key, 0, 'latin1');
-  else for (let at = 0; at < length; at++) scratch[at] = codeAt(key, at);
-  return stageTail(length, version, checksum, tombstone);
+  if (key !== stagedKey) writeBinary(scratch, 0, key);
+  stagedKey = key;
+  return stageTail(key.length, version, checksum, tombstone);
 }
 
 function stageRow(row: RowInBlock, checksum: number): number {
   const { fields: from, keyAt } = row;
   const length = row.keyEnd - keyAt;
+  stagedKey = '';
   // The last word may reach into the row's header. The tail overwrites that.
   for (let at = 0; at < length; at += 4) fields.setInt32(at, from.getInt32(keyAt + at, true), true);
   return stageTail(length, row.version, checksum, row.tombstone);
@@ -65,8 +67,8 @@ function stageRow(row: RowInBlock, checksum: number): number {
 
 function viewOf(bytes: Uint8Array, length: number): DataView {
   if (length > scratchBytes) return new DataView(bytes.buffer, bytes.byteOffset, length);
-  scratch.set(bytes);
-  return fields;
+  copied.set(bytes);
+  return copiedFields;
 }
 
 function hashOfBytes(bytes: Uint8Array, seed: number): number {

@@ -25,16 +25,16 @@ export function storedEntriesOf(
 ): Entries {
   if (value === null) return new Map();
   const decoded = decodeOf(inSpace(space, decodeParts(row)), value);
-  const entries = indexes.flatMap((index) => {
+  const entries: Entries = new Map();
+  for (const index of indexes) {
     try {
-      return [...index.entriesOf(row, decoded)];
+      index.entriesOf(row, decoded).forEach((entry, key) => entries.set(key, entry));
     } catch (error) {
       if (!oversized || !index.isOfTable || !(error instanceof DtpError) || error.code !== 'key-too-large') throw error;
       oversized.push(error);
-      return [];
     }
-  });
-  return new Map(entries);
+  }
+  return entries;
 }
 
 /** The application's errors that got their `details` here. A function may throw the same object for several rows. */

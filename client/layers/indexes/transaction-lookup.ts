@@ -9,7 +9,7 @@ import { encodeKey, type EncodedKey } from '../../keys/keys.ts';
 import { spaceOf, type LookupDefinition } from '../../keys/space.ts';
 import { refuseUnknown } from '../../options.ts';
 import { AttemptRows } from '../../ranges/attempt-lists.ts';
-import { requireBuilt } from '../../ranges/index-state.ts';
+import { isKnownBuilt, requireBuilt } from '../../ranges/index-state.ts';
 import { checkLookup } from '../../ranges/index-warnings.ts';
 import { lookupPageRows, missingEntryOf, rowOfEntry, type Target } from '../../ranges/lookup.ts';
 import type { Stored } from '../../ranges/point-read.ts';
@@ -47,7 +47,9 @@ export function lookUp(
   const page = async (count: number): Promise<Found[]> => {
     const isFirst = own === null;
     if (own === null) {
-      await requireBuilt(router, lookup.index, tx.moment, { signal: attempt.signal });
+      // Creating and aborting the signal is expensive.
+      if (!isKnownBuilt(router, lookup.index, tx.moment))
+        await requireBuilt(router, lookup.index, tx.moment, { signal: attempt.signal });
       own = await ownEntries;
     }
     const entries: [entry: EncodedKey, row: EncodedKey | null][] = [];

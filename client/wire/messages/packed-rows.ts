@@ -2,6 +2,8 @@
  * The wire format of a page's rows (PROTOCOL.md, *Ranges*). Replicas that agree produce identical row headers
  * (`heads`), so the coordinating node compares and forwards bytes without creating an object per row.
  */
+import { Buffer } from 'node:buffer';
+import { writeBinary } from '../binary-string.ts';
 import { dueMsOf } from '../values/expiry.ts';
 import { limits } from '../limits.ts';
 import type { Key, Value, Version } from './transaction.ts';
@@ -46,7 +48,7 @@ export function packRows(rows: Rows): PackedRows {
     view.setFloat64(headAt + versionAt, version);
     view.setFloat64(headAt + stateAt, stateOf(cell, version));
     headAt += beforeKeyBytes;
-    for (let at = 0; at < key.length; at++) bytes[headAt++] = key.charCodeAt(at);
+    headAt += writeBinary(bytes, headAt, key);
     if (!(cell instanceof Uint8Array)) continue;
     view.setUint32(valueAt, cell.length);
     bytes.set(cell, valueAt + beforeValueBytes);

@@ -20,9 +20,9 @@ const doubles = {
 
 export function isTupleKey(key: Key): boolean {
   let at = 0;
-  if (key.charCodeAt(0) === partCode.nested) {
+  if (codeAt(key, 0) === partCode.nested) {
     at = key.startsWith(featureRange.from) ? featureRange.from.length : endOfValidPart(key, 1);
-    while (at > 0 && key.charCodeAt(at) !== partCode.end) at = endOfValidPart(key, at);
+    while (at > 0 && codeAt(key, at) !== partCode.end) at = endOfValidPart(key, at);
     if (at++ === 0) return false;
   }
   while (at < key.length) {
@@ -34,17 +34,19 @@ export function isTupleKey(key: Key): boolean {
 
 /** Returns the offset after the part, or 0 if no valid part starts at `at`. */
 function endOfValidPart(key: Key, at: number): number {
-  const code = key.charCodeAt(at);
+  const code = codeAt(key, at);
   const end = endOfPart(key, at);
   return end <= key.length && isValid(code, key, at + 1, end) ? end : 0;
 }
 
 function isValid(code: number, key: Key, from: number, end: number): boolean {
   if (code === partCode.string || code === partCode.bytes) {
-    const isTerminated = end > from && key.charCodeAt(end - 1) === partCode.end;
+    const isTerminated = end > from && codeAt(key, end - 1) === partCode.end;
     return isTerminated && (code === partCode.bytes || isText(key, from, end - 1));
   }
   if (code === partCode.double) {
+    const first = codeAt(key, from);
+    if (first !== 0 && first !== 0x7f && first !== 0xff) return true;
     const bytes = key.slice(from, end);
     return bytes >= doubles.lowest && bytes <= doubles.highest && bytes !== doubles.minusZero;
   }
@@ -54,7 +56,7 @@ function isValid(code: number, key: Key, from: number, end: number): boolean {
   const isLong = code === partCode.negative || code === partCode.positive;
   const padding = code < partCode.zero ? 0xff : 0;
   const first = isLong ? from + 1 : from;
-  return (!isLong || end - first > shortIntegerBytesMax) && key.charCodeAt(first) !== padding;
+  return (!isLong || end - first > shortIntegerBytesMax) && codeAt(key, first) !== padding;
 }
 
 function isText(key: Key, from: number, end: number): boolean {

@@ -14,9 +14,11 @@ const p5 = 0x165667b1 | 0;
 
 /** The maximum number of UTF-8 bytes per UTF-16 code unit. */
 const bytesPerUnitMax = 3;
-/** Large enough for any key; grows for longer strings. */
-let bytes = new Uint8Array(4_096);
-let fields = new DataView(bytes.buffer);
+/** Large enough for any key. */
+const bytes = Buffer.alloc(4_096);
+const fields = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+/** Up to this length, a loop is faster than a native call. */
+const loopLengthMax = 32;
 
 /** A node hashes the same key several times in a row. */
 let lastText = '';
@@ -32,8 +34,9 @@ export function xxh32(text: string): number {
 }
 
 function hashOf(text: string): number {
-  const length = stage(text);
-  return xxh32OfBytes(fields, 0, length, 0);
+  if (text.length * bytesPerUnitMax <= bytes.length) return xxh32OfBytes(fields, 0, stage(text), 0);
+  const { buffer, byteOffset, length } = Buffer.from(text);
+  return xxh32OfBytes(new DataView(buffer, byteOffset, length), 0, length, 0);
 }
 
 export function xxh32OfBytes(input: DataView, from: number, to: number, seed: number): number {
@@ -60,22 +63,16 @@ export function xxh32OfBytes(input: DataView, from: number, to: number, seed: nu
   return (hash ^ (hash >>> 16)) >>> 0;
 }
 
-/**
- * Encodes the text into `bytes` and returns its length. For a short key, a native call would cost more than this loop.
- */
+/** Encodes the text into `bytes`, and returns their number. */
 function stage(text: string): number {
   const { length } = text;
-  if (length * bytesPerUnitMax > bytes.length) {
-    bytes = new Uint8Array(length * bytesPerUnitMax);
-    fields = new DataView(bytes.buffer);
-  }
-  const into = bytes;
+  if (length > loopLengthMax) return bytes.write(text);
   let at = 0;
   for (let i = 0; i < length; i++) {
     const unit = codeAt(text, i);
-    if (unit > 0xff) return Buffer.from(into.buffer).write(text);
-    if (unit > 0x7f) into[at++] = 0xc0 | (unit >> 6);
-    into[at++] = unit > 0x7f ? 0x80 | (unit & 0x3f) : unit;
+    if (unit > 0xff) return bytes.write(text);
+    if (unit > 0x7f) bytes[at++] = 0xc0 | (unit >> 6);
+    bytes[at++] = unit > 0x7f ? 0x80 | (unit & 0x3f) : unit;
   }
   return at;
 }

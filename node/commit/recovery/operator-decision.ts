@@ -131,6 +131,7 @@ export class OperatorDecision {
 
   /** Somebody knew. */
   onDecide([, node, incarnation, number, decision]: Decide): void {
+    if (this.#resolutions.size === 0) return;
     const resolution = this.#resolutions.get(`${node}:${incarnation}:${number}`);
     if (resolution === undefined || resolution.phase === 'recording') return;
     this.#refuse(resolution, ['not-blocked', `it is ${inWords(decision)}`]);

@@ -218,6 +218,7 @@ export class Recovery {
 
   /** An outcome, from whoever knows it. */
   onDecide([, node, incarnation, number, decision, body]: Decide): void {
+    if (this.#attempts.size === 0) return;
     const attempt = this.#attempts.get(`${node}:${incarnation}:${number}`);
     if (attempt === undefined) return;
     attempt.body ??= body;

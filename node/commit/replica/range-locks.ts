@@ -105,17 +105,23 @@ export function writersIn(votes: Votes, range: KeyRange, timestamp: number): Wri
 /** Whether the range may have changed since it was listed, in the partitions for which this replica's vote counts. */
 export function mayHaveChanged(
   store: Source,
-  topology: Pick<Topology, 'own'>,
+  topology: Pick<Topology, 'isMine'>,
   syncState: Pick<SyncState, 'isInSync'>,
   range: ListedRange,
   allowance?: Allowance,
 ): boolean {
-  const own = topology.own.filter((each) => each >= range.first && each < range.end && syncState.isInSync(each));
-  if (own.length === 0) return false;
+  const counts = (partition: number): boolean => topology.isMine(partition) && syncState.isInSync(partition);
+  if (!somePartition(range, counts)) return false;
   const { past } = store;
-  return (
-    hasChanged(store, range, range.at, allowance) ||
-    !past.isIndexed ||
-    own.some((each) => past.unindexed.has(each) || past.history.readableFrom(each) > range.at)
+  if (hasChanged(store, range, range.at, allowance) || !past.isIndexed) return true;
+  if (past.unindexed.size === 0 && past.history.allReadableFrom <= range.at) return false;
+  return somePartition(
+    range,
+    (each) => counts(each) && (past.unindexed.has(each) || past.history.readableFrom(each) > range.at),
   );
+}
+
+function somePartition({ first, end }: KeyRange, holds: (partition: number) => boolean): boolean {
+  for (let partition = first; partition < end; partition++) if (holds(partition)) return true;
+  return false;
 }

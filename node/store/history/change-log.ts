@@ -6,7 +6,7 @@
  * A block has one array per field, so a change leaves no object for the garbage collector to move. Values are not kept.
  */
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
-import { markerOf, markers, type Note } from './note.ts';
+import { markerOf, markers, noteOf, type Note } from './note.ts';
 import { firstWhere } from './sorted.ts';
 
 export interface KeyBounds {
@@ -95,13 +95,13 @@ function latestOf({ versions }: Block): Version {
 
 function changeAt({ keys, versions, tags }: Block, place: number): Note {
   const tag = tags[place] as number;
-  return {
-    key: keys[place] as Key,
-    partition: tag >>> markerBits,
-    version: versions[place] as Version,
-    until: 0,
-    value: markers[tag & ((1 << markerBits) - 1)],
-  };
+  return noteOf(
+    keys[place] as Key,
+    tag >>> markerBits,
+    versions[place] as Version,
+    0,
+    markers[tag & ((1 << markerBits) - 1)],
+  );
 }
 
 /** The positions to read, in order, or null for all. */

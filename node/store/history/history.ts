@@ -317,7 +317,8 @@ export class History {
   }
 
   #put(runs: readonly Run[]): Put {
-    const floors = [...this.#floors.entries()].filter(([, floor]) => floor > this.#floor);
+    const floors =
+      this.#floorMax <= this.#floor ? [] : [...this.#floors.entries()].filter(([, floor]) => floor > this.#floor);
     const stored: Stored = {
       floor: this.#floor,
       floors,

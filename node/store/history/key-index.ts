@@ -169,7 +169,7 @@ export class KeyIndex {
     };
     // One family may fill a page, so cold families are loaded together only in proportion to those that did not.
     let skipsLeft = 0;
-    const range = { from: indexKey(familyOf(from) ?? from), to: indexKey(to), isReverse, onSuspect };
+    const range = { from: indexKey(familyOf(from) ?? from), to: indexKey(to), isReverse, isLent: true, onSuspect };
     for (const { key: at, value } of guardedRange(this.#versions.table, this.partitionOf, range)) {
       const key = at.toString('latin1', 1);
       if (soundValue(at, value) === null) onSuspect(at);

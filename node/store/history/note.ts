@@ -4,6 +4,8 @@
  * Little-endian: hash (u32), version, until (float64), partition, key length (u16), value length or a marker (i32), key,
  * value.
  */
+import { writeBinary } from '../../../client/wire/binary-string.ts';
+import { codeAt } from '../../../client/wire/code-at.ts';
 import { EXPIRED } from '../../../client/wire/messages/range-messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
 import { xxh32 } from '../../../client/wire/placement/xxh32.ts';
@@ -17,6 +19,11 @@ export interface Note {
   readonly until: Version;
   /** Undefined if stored elsewhere: for a replaced version in the table's row, for a change wherever its version is. */
   readonly value: Value | typeof EXPIRED | undefined;
+}
+
+/** A literal with the constant `until: 0` would take V8's slow path, because other notes have a double there. */
+export function noteOf(key: Key, partition: number, version: Version, until: Version, value: Note['value']): Note {
+  return { key, partition, version, until, value };
 }
 
 /** A history transfer reads millions of notes, and Buffer's own accessors are several times slower than a DataView. */
@@ -56,15 +63,14 @@ export function packedBytes(key: Key, value: Note['value']): number {
 
 /** Writes the note with `value` in place of its own. */
 export function pack({ bytes, fields }: Packed, at: number, hash: number, note: Note, value: Note['value']): void {
-  const { key } = note;
+  const keyBytes = writeBinary(bytes, at + headerBytes, note.key);
   fields.setUint32(at, hash, true);
   fields.setFloat64(at + 4, note.version, true);
   fields.setFloat64(at + 12, note.until, true);
   fields.setUint16(at + 20, note.partition, true);
-  fields.setUint16(at + 22, key.length, true);
+  fields.setUint16(at + 22, keyBytes, true);
   fields.setInt32(at + 24, value ? value.length : -1 - markerOf(value), true);
-  for (let i = 0; i < key.length; i++) bytes[at + headerBytes + i] = key.charCodeAt(i);
-  if (value) bytes.set(value, at + headerBytes + key.length);
+  if (value) bytes.set(value, at + headerBytes + keyBytes);
 }
 
 export function hashAt(fields: DataView, at: number): number {
@@ -81,8 +87,9 @@ export function behind(fields: DataView, at: number): number {
 }
 
 export function hasKey({ bytes, fields }: Packed, at: number, key: Key): boolean {
-  if (fields.getUint16(at + 22, true) !== key.length) return false;
-  for (let i = 0; i < key.length; i++) if (bytes[at + headerBytes + i] !== key.charCodeAt(i)) return false;
+  const { length } = key;
+  if (fields.getUint16(at + 22, true) !== length) return false;
+  for (let i = 0; i < length; i++) if (bytes[at + headerBytes + i] !== codeAt(key, i)) return false;
   return true;
 }
 

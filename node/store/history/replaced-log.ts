@@ -69,10 +69,11 @@ export class ReplacedLog {
   /** In hash order; within a hash, newest first. */
   *[Symbol.iterator](): Generator<Note> {
     for (const bucket of this.#buckets) {
+      if (bucket === undefined) continue;
       // Not the bucket's own index, so that it dies young.
       const index: Index = new Map();
-      for (const address of bucket?.addresses ?? []) this.#insert(index, address);
-      for (const hash of Int32Array.from(index.keys()).sort()) {
+      for (const address of bucket.addresses) this.#insert(index, address);
+      for (const hash of new Int32Array([...index.keys()]).sort()) {
         const addresses = index.get(hash) as number[];
         let key: Key | null = null;
         for (let place = addresses.length - 1; place >= 0; place--) {

@@ -25,7 +25,7 @@ export const keepingBugs: readonly PlantedBug[] = [
         module: 'node/store/versions.ts',
         in: 'install',
         find: "$origin === 'copy'",
-        where: ['const $isNewer = this.$take($partition, $key, $version, $value);'],
+        where: ['const $isNewer = this.$take($partition, $key, $covered, $version, $value);'],
         replace: "$origin === 'copy' || !$isNewer",
       },
     ],
