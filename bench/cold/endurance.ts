@@ -1,6 +1,5 @@
 /** Three nodes with default settings serve calls through a kill, a backup and a refill, while their tables are evicted. */
 import { readFileSync, statSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { sickMembers } from '../../client/admin/status.ts';
@@ -48,9 +47,10 @@ class Endurance {
     const backup = path.join(site.cluster.directory, 'backup');
     await this.#phase('before', () => sleep(totalMs / 20));
     await this.#phase('kill', () => this.#outage('n2', totalMs / 40, false));
-    await this.#phase('backup', () => measureStep('backup', site, 'backup', backup, '--unencrypted'));
-    await rm(backup, { recursive: true });
-    await this.#phase('refill', () => this.#outage('n3', 0, true));
+    // Beside clients, each of the two takes most of the run.
+    await this.#phase('backup and refill', () =>
+      Promise.all([measureStep('backup', site, 'backup', backup, '--unencrypted'), this.#outage('n3', 0, true)]),
+    );
     await this.#phase('after', () => sleep(Math.max(totalMs / 20, this.#beganAtMs + totalMs - Date.now())));
   }
 
@@ -84,7 +84,10 @@ class Endurance {
         readFileSync(cluster.logFile(id), 'utf8').match(/^\{.*"(peer down|this node steps aside)".*\}$/gm) ?? [];
       for (const { time, msg, peer = id, why = '' } of lines.map((line) => JSON.parse(line) as LogLine)) {
         const at = new Date(time);
-        if (at.getTime() >= this.#beganAtMs && (why.includes('no sign of life') || this.#isHealthy(peer, at.getTime())))
+        // A node that has lost its disk ends its sessions once, to take a new identity.
+        const isExpected =
+          !why.includes('no sign of life') && [id, peer].some((each) => !this.#isHealthy(each, at.getTime()));
+        if (at.getTime() >= this.#beganAtMs && !isExpected)
           found.push(`${at.toISOString()} ${id} logged "${msg}" about ${peer}: ${why}`);
       }
     }
