@@ -56,6 +56,7 @@ export function componentsOf(
     scrub: parts.scrub,
     singleCoordinator: parts.singleCoordinator,
     views: parts.views,
+    viewWriter: parts.viewWriter,
     reporter: parts.reporter,
     rebalancer: parts.rebalancer,
     leftovers: parts.leftovers,

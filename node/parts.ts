@@ -20,6 +20,7 @@ import { Leftovers } from './moves/leftovers.ts';
 import { Proposals } from './moves/proposals.ts';
 import { Reporter } from './moves/reporter.ts';
 import { RebalanceCoordinator } from './moves/rebalance-coordinator.ts';
+import { ViewWriter } from './moves/view-writer.ts';
 import type { ViewAdoption } from './moves/views.ts';
 import type { Loopback } from './membership/outbox.ts';
 import { ClockReadings } from './commit/clock-readings.ts';
@@ -130,6 +131,7 @@ export interface Parts extends FlowParts, RangeParts, AccessParts, BackupParts {
   readonly holdGuard: HoldGuard;
   readonly timeline: ClusterTimeline;
   readonly views: ViewAdoption;
+  readonly viewWriter: ViewWriter;
   readonly rebalancer: RebalanceCoordinator;
   readonly proposals: Proposals;
   readonly reporter: Reporter;
@@ -414,20 +416,21 @@ function reservedOf(
 
 /** Changes of members. */
 function moversOf(
-  { views, url, healing }: Surroundings, common: Common,
-  { levels, core, pacer, commits, resync, peers, notices, exchange }:
-  Pick<Parts, 'levels' | 'core' | 'pacer' | 'commits' | 'resync' | 'peers' | 'notices' | 'exchange'>,
+  { runtime, views, url, healing }: Surroundings, common: Common,
+  { levels, core, pacer, commits, resync, peers, notices, exchange, reads }:
+  Pick<Parts, 'levels' | 'core' | 'pacer' | 'commits' | 'resync' | 'peers' | 'notices' | 'exchange' | 'reads'>,
 ) {
   const ownCommits = new OwnCommits({ ...common, commits });
-  const rebalancer = new RebalanceCoordinator({ ...common, views, pacer, ownCommits });
+  const viewWriter = new ViewWriter({ ...common, views, reads, ownCommits, notices, levels, randomUint32: () => runtime.randomUint32() });
+  const rebalancer = new RebalanceCoordinator({ ...common, viewWriter, pacer });
   const learner = new Learner(common);
   const reporter = new Reporter({ ...common, core, views, learner, resync, pacer, url });
-  const proposals = new Proposals({ ...common, views, rebalancer, levels });
+  const proposals = new Proposals({ ...common, views, viewWriter, rebalancer, levels });
   const leftovers = new Leftovers({ ...common, pacer });
   const wallMs = (): number => common.clock.clusterTime.nowMs;
   const maintenance = new Maintenance({ ...common, wallMs, levels, notices, ownCommits });
-  const healer = new Healer({ ...common, ...healing, wallMs, levels, peers, core, rebalancer, leftovers, maintenance, learner, exchange });
-  return { views, rebalancer, learner, reporter, proposals, leftovers, maintenance, healer };
+  const healer = new Healer({ ...common, ...healing, wallMs, levels, peers, core, viewWriter, leftovers, maintenance, learner, exchange });
+  return { views, viewWriter, rebalancer, learner, reporter, proposals, leftovers, maintenance, healer };
 }
 
 /** What operators ask. */

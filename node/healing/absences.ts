@@ -39,7 +39,7 @@ const restartDebtMsMax = 120_000;
  * How long a member must stay healthy to get its share back. Each evacuation multiplies that, which ends flapping. A
  * delay undoes `delayCost` times its length, so a member that is late a third of the time never passes.
  */
-const probation = { firstMsMax: 60_000, factor: 4, msMax: 86_400_000, delayCost: 2 } as const;
+export const probation = { firstMsMax: 60_000, factor: 4, msMax: 86_400_000, delayCost: 2 } as const;
 
 /** A period, up to now, in which a member was useless most of the time. */
 interface BadPeriod {

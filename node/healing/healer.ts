@@ -15,14 +15,16 @@ import type { CommitCore } from '../commit/core.ts';
 import type { Levels } from '../membership/levels.ts';
 import type { Peers } from '../membership/peers.ts';
 import type { Leftovers } from '../moves/leftovers.ts';
-import type { RebalanceCoordinator } from '../moves/rebalance-coordinator.ts';
+import type { ViewWriter } from '../moves/view-writer.ts';
 import type { Store } from '../store/store.ts';
 import { Absences, type AbsencesOptions } from './absences.ts';
+import { hasCompromises } from './compromises.ts';
 import { CopyProgress, type CopyProgressOptions } from './copy-progress.ts';
 import type { DiskRoom } from './disk-room.ts';
 import { MemberActions, type MemberActionsOptions } from './member-actions.ts';
 import { decodeState, encodeState, type HealthMessage, type MemberState, type Verdicts } from './member-state.ts';
-import { nextStep, replanned, withoutReturns, type Step } from './next-step.ts';
+import { nextStep, type Step } from './next-step.ts';
+import { Replanning } from './replanning.ts';
 import { Situation } from './situation.ts';
 
 export interface HealerOptions
@@ -32,7 +34,7 @@ export interface HealerOptions
   readonly core: Pick<CommitCore, 'recovery'>;
   readonly levels: Pick<Levels, 'current'>;
   readonly leftovers: Pick<Leftovers, 'partitionCount'>;
-  readonly rebalancer: Pick<RebalanceCoordinator, 'write'>;
+  readonly viewWriter: Pick<ViewWriter, 'write' | 'deciders'>;
   readonly diskRoom: Pick<DiskRoom, 'bytes'>;
 }
 
@@ -41,10 +43,6 @@ const healthIntervalMs = 1_000;
 const freshMs = 3 * healthIntervalMs;
 /** How long each node leaves a step to the one before it. */
 const turnMs = 1_000;
-/** A receiver keeps its copies through a restart, or a short outage of a link. */
-const stuckMsMax = 30_000;
-/** By then all members have dialled one that has just started. */
-const stuckMsMin = 4_000;
 
 const noStep: Step = { next: null, obstacles: new Map() };
 const hasVerdict = ({ lost, suspended, back }: Verdicts): boolean => lost.length + suspended.length + back.length > 0;
@@ -56,13 +54,8 @@ export class Healer {
   readonly #actions: MemberActions;
   readonly #states = new Map<string, MemberState & { readonly atMs: number }>();
   readonly #progress: CopyProgress;
-  /**
-   * The receivers that have been full or stalled during this change. Dropping a copy ends both, so a partition that no
-   * member can take would otherwise go back and forth.
-   */
-  readonly #avoided = new Set<string>();
-  #stuckSinceMs: number | null = null;
-  #returnFailedAtMs: number | null = null;
+  readonly #replanning: Replanning;
+  #hasCompromises = false;
   #view: FullView | null = null;
   #step = noStep;
   #lookedAtMs = Number.NEGATIVE_INFINITY;
@@ -75,6 +68,7 @@ export class Healer {
     this.#options = options;
     this.absences = new Absences(options);
     this.#progress = new CopyProgress(options);
+    this.#replanning = new Replanning(options);
     options.health.inputs.isResyncStalled = () => this.#progress.isResyncStalled;
     this.#actions = new MemberActions({ ...options, absences: this.absences });
   }
@@ -89,7 +83,9 @@ export class Healer {
   }
 
   viewChanged(): void {
+    const { full } = this.#options.topology;
     this.#view = null;
+    if (full !== null) this.#replanning.viewChanged(full);
   }
 
   /** An operator has asked this node to restart. */
@@ -110,11 +106,25 @@ export class Healer {
     for (const [id, { atMs }] of this.#states) if (nowMs() - atMs > freshMs) this.#states.delete(id);
     const hasHistory = topology.full?.members.some(({ healed, out }) => (healed ?? out) !== undefined) === true;
     const isQuiet = this.#states.size + this.healingActions.length === 0 && !hasHistory;
-    if (isQuiet && health.isQuiet) return;
-    const view = (this.#view ??= fullViewOf(topology.view, topology));
+    if (isQuiet && health.isQuiet && topology.full?.home === undefined && !this.#progress.isStalled) return;
+    const view = this.#view ?? this.#readView();
     this.#sendHealth(view);
     if (this.#isPlanOutdated) this.#plan(view);
     this.#write(this.#step.next ?? this.#withoutOldEvacuations(view));
+  }
+
+  #readView(): FullView {
+    const { topology } = this.#options;
+    this.#view = fullViewOf(topology.view, topology);
+    this.#hasCompromises = hasCompromises(this.#view);
+    return this.#view;
+  }
+
+  /** Whether a receiver of an operator's change may be stuck. */
+  get #mayBeStuck(): boolean {
+    const { topology, health, levels } = this.#options;
+    if (!topology.full?.change || levels.current < levelOfHealth) return false;
+    return !health.isQuiet || [this.#progress, ...this.#states.values()].some(({ isStalled }) => isStalled);
   }
 
   #sendHealth({ epoch, change, members }: FullView): void {
@@ -122,6 +132,8 @@ export class Healer {
     const { verdicts } = this.absences;
     const isUnderWay =
       change?.healing !== undefined ||
+      this.#hasCompromises ||
+      this.#mayBeStuck ||
       members.some(({ id, out }) => out === 'evacuating' || (out && health.isHealthy(id)));
     if (!isUnderWay && ![verdicts, ...this.#states.values()].some(hasVerdict)) return;
     const text = JSON.stringify([epoch, verdicts]);
@@ -169,19 +181,16 @@ export class Healer {
   }
 
   #plan(view: FullView): void {
-    const { topology, peers, health } = this.#options;
+    const { topology, peers, health, viewWriter, levels, store } = this.#options;
     // A member whose state is still on its way must not be taken for absent.
     const isAwaited = (id: string): boolean => peers.isUp(id) && health.observedFaultOf(id) === null;
     const isComplete = topology.serving.every((id) => this.#states.has(id) || !isAwaited(id));
-    const situation = isComplete ? new Situation(view, this.#states, health) : null;
+    const rules = { deciders: viewWriter.deciders, mayCompromise: levels.current >= levelOfHealth };
+    const situation = isComplete ? new Situation(view, this.#states, health, rules) : null;
     if (![...this.#states.values()].some(hasVerdict)) this.#step = noStep;
     else this.#step = situation === null ? { ...this.#step, next: null } : this.#stepIn(situation);
-    if (view.change === null) {
-      this.#avoided.clear();
-      this.#stuckSinceMs = this.#returnFailedAtMs = null;
-    } else if (situation !== null && this.#step.next === null) {
-      this.#step = { ...this.#step, next: this.#undoReturns(situation) ?? this.#replan(situation) };
-    }
+    if (situation !== null && this.#step.next === null && !store.syncState.isLoading)
+      this.#step = { ...this.#step, next: this.#replanning.nextView(situation, this.#hasCompromises) };
     this.healingActions = this.#actions.update(view, situation, this.#step.obstacles);
   }
 
@@ -195,28 +204,6 @@ export class Healer {
     return lack === null ? nextStep(situation, wallMs()) : halted(lack);
   }
 
-  #replan(situation: Situation): FullView | null {
-    const { replaceAfterMs, nowMs } = this.#options;
-    const { view, states } = situation;
-    const stuck = new Set(view.home === undefined ? [] : situation.stuckReceivers(view));
-    this.#stuckSinceMs = stuck.size === 0 ? null : (this.#stuckSinceMs ?? nowMs());
-    if (this.#stuckSinceMs === null) return null;
-    const failed = [...stuck].filter((id) => states.get(id)?.roomBytes === 0 || states.get(id)?.isStalled);
-    for (const id of failed) this.#avoided.add(id);
-    const waitMs = Math.max(stuckMsMin, Math.min(stuckMsMax, replaceAfterMs || Infinity));
-    const isDue = failed.length > 0 || nowMs() - this.#stuckSinceMs >= waitMs;
-    return isDue ? replanned(situation, this.#avoided) : null;
-  }
-
-  /** A return that cannot finish leaves groups short of a replica, and would block later evacuations in them. */
-  #undoReturns(situation: Situation): FullView | null {
-    const { replaceAfterMs, nowMs, wallMs } = this.#options;
-    const failed = replaceAfterMs === 0 ? [] : situation.failedReturns;
-    this.#returnFailedAtMs = failed.length === 0 ? null : (this.#returnFailedAtMs ?? nowMs());
-    const isDue = nowMs() - (this.#returnFailedAtMs ?? Infinity) >= replaceAfterMs;
-    return isDue ? withoutReturns(situation, failed, wallMs()) : null;
-  }
-
   #withoutOldEvacuations(view: FullView): FullView | null {
     const steady = view.members.find(({ id, out, healed }) => healed && !out && this.absences.isSteady(id));
     if (steady === undefined || view.change !== null) return null;
@@ -225,7 +212,7 @@ export class Healer {
   }
 
   #write(next: FullView | null): void {
-    const { topology, health, rebalancer, nowMs } = this.#options;
+    const { topology, health, viewWriter, nowMs } = this.#options;
     this.#dueSinceMs = next === null ? null : (this.#dueSinceMs ?? nowMs());
     if (next === null || this.#isWriting) return;
     const rank = health
@@ -233,6 +220,6 @@ export class Healer {
       .indexOf(topology.self);
     if (rank < 0 || nowMs() - (this.#dueSinceMs ?? 0) < rank * turnMs) return;
     this.#isWriting = true;
-    rebalancer.write(next, () => (this.#isWriting = false));
+    viewWriter.write(next, () => (this.#isWriting = false));
   }
 }

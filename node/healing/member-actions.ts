@@ -3,6 +3,7 @@ import type { HealingAction } from '../../client/wire/messages/healing.ts';
 import { healthFaults, type HealthFault } from '../../client/wire/messages/health.ts';
 import { groupsIn, movesTo, type FullMember, type FullView, type Goal } from '../../client/wire/placement/full-view.ts';
 import type { Absences, AbsencesOptions } from './absences.ts';
+import { withheldIn } from './compromises.ts';
 import { gainsOf } from './next-step.ts';
 import type { Situation } from './situation.ts';
 
@@ -14,7 +15,7 @@ export interface MemberActionsOptions extends AbsencesOptions {
 }
 
 type State = Pick<HealingAction, 'state' | 'remainingMs' | 'obstacle'>;
-type Described = State & Pick<HealingAction, 'kind'>;
+type Described = State & Pick<HealingAction, 'kind'> & { readonly reason?: string };
 
 function reasonFor({ out }: FullMember, fault: HealthFault | null): string {
   if (fault === null) return 'it is healthy again';
@@ -28,6 +29,8 @@ const changeMsMin = 3_000;
 const stallMsMax = 5_000;
 /** Unhealthy replicas slow a change down. It counts as blocked when it has taken no step for this long. */
 const stepMsMax = 60_000;
+
+const mustLast = 'the obstacle must first stay away for a while';
 
 const blocked = (obstacle: string): State => ({ state: 'blocked', obstacle });
 const cutOff: State = { state: 'waiting', obstacle: 'the members that are up are no majority' };
@@ -47,16 +50,19 @@ export class MemberActions {
   /** `situation` is null while the states of some members are missing. */
   update(view: FullView, situation: Situation | null, obstacles: ReadonlyMap<string, string>): HealingAction[] {
     const { health, wallMs, nowMs } = this.#options;
-    if (view.epoch !== this.#lastStep.epoch) this.#lastStep = { epoch: view.epoch, atMs: nowMs() };
+    const isNew = view.epoch !== this.#lastStep.epoch;
+    if (isNew) this.#lastStep = { epoch: view.epoch, atMs: nowMs() };
     const before = this.#actions;
     this.#actions = new Map();
-    if (view.change === null) {
+    if (isNew && view.change === null) {
       this.#start = null;
       this.#stalledAtMs.clear();
     }
+    const withheld = withheldIn(view);
     for (const member of view.members) {
       const last = before.get(member.id);
-      const described = this.#describe(member, view, situation, obstacles.get(member.id), last);
+      const lacking = health.isHealthy(member.id) ? withheldFrom(member.id, withheld.get(member.id), situation) : null;
+      const described = lacking ?? this.#describe(member, view, situation, obstacles.get(member.id), last);
       if (described === null) continue;
       const { kind, state } = described;
       const isSame = last?.kind === kind && last.state === state;
@@ -134,9 +140,9 @@ export class MemberActions {
   #progress(id: string, situation: Situation | null, partitions: readonly number[]): State {
     const { absences, nowMs, bytesPerSecondMax } = this.#options;
     if (absences.isCutOff) return cutOff;
-    if (!situation?.view.change) return { state: this.#stalledAtMs.has(id) ? 'waiting' : 'running' };
+    if (situation === null) return { state: this.#stalledAtMs.has(id) ? 'waiting' : 'running' };
     const { view } = situation;
-    const { to, moves } = situation.view.change;
+    const { to = view, moves = 0 } = view.change ?? {};
     const obstacle = this.#whyStalled(situation, to, partitions);
     if (obstacle !== null) {
       const sinceMs = this.#stalledAtMs.get(id) ?? nowMs();
@@ -145,6 +151,7 @@ export class MemberActions {
       return { state: nowMs() - sinceMs < stallMsMax ? 'waiting' : 'blocked', obstacle };
     }
     this.#stalledAtMs.delete(id);
+    if (view.change === null) return { state: 'waiting', obstacle: mustLast };
     const gains = gainsOf(view, to);
     const left = movesTo(to, view);
     if (this.#start?.moves !== moves) this.#start = { moves, left, atMs: nowMs() };
@@ -166,6 +173,15 @@ export class MemberActions {
     if (obstacles.size > 0 && !obstacles.has(null)) return [...obstacles].sort().slice(0, 3).join(', and ');
     return this.#options.nowMs() - this.#lastStep.atMs < stepMsMax ? null : situation.lackOfHealthyMajority(movable);
   }
+}
+
+/** Null unless stand-ins hold these partitions for a member that could not copy them. */
+function withheldFrom(id: string, partitions: readonly number[] = [], situation: Situation | null): Described | null {
+  if (partitions.length === 0) return null;
+  const faults = partitions.map((partition) => situation?.receiverFault(id, partition) ?? null);
+  const fault = faults.find((each) => each !== null);
+  const state: State = fault === undefined ? { state: 'waiting', obstacle: mustLast } : blocked(fault);
+  return { kind: 'return', reason: `others hold ${partitions.length} of its partitions`, ...state };
 }
 
 /** The partitions that the goal gives the member, and of which it is not yet a settled replica. */

@@ -14,6 +14,9 @@ import type { FullMember, FullView, Goal } from '../../client/wire/placement/ful
 import { isTooLarge } from '../../client/wire/placement/proposal.ts';
 import { homeOf, withHome, withStandIns } from '../../client/wire/placement/stand-ins.ts';
 import { without } from '../../client/wire/without.ts';
+import { invariant } from '../invariant.ts';
+import { checkStep } from './check-step.ts';
+import { improves } from './compromises.ts';
 import type { MemberStates, Verdicts } from './member-state.ts';
 import { lackOfRoom, type Situation } from './situation.ts';
 
@@ -35,6 +38,13 @@ export function replanned(situation: Situation, avoided: ReadonlySet<string>): F
 /** The next view in which these returning members are out again; null if the others cannot do without them. */
 export function withoutReturns(situation: Situation, ids: readonly string[], wallMs: number): FullView | null {
   return ifLessStuck(situation, new Planner(situation, wallMs).replan(ids));
+}
+
+/** The next view with a better goal, which an obstacle has prevented so far; null if there is none. */
+export function improved(situation: Situation, avoided: ReadonlySet<string>): FullView | null {
+  const next = new Planner(situation, 0, avoided).replan([]);
+  if (!next?.change || !improves(next.change.to, situation.view)) return null;
+  return situation.stuckReceivers(next).length > situation.stuckReceivers(situation.view).length ? null : next;
 }
 
 function ifLessStuck(situation: Situation, next: FullView | null): FullView | null {
@@ -104,11 +114,18 @@ class Planner {
       const more = [...changed, this.#evacuated(member)];
       const outage = this.#outageOf('region', member) ?? this.#outageOf('zone', member);
       const lack = this.#situation.lackOfMajority(this.#situation.partitionsOf(member.id));
-      const tried = lack ?? outage ?? this.#viewWith(more);
+      const tried = lack ?? outage ?? this.#ifRelieved(member.id, this.#viewWith(more));
       if (typeof tried === 'string') this.#obstacles.set(member.id, tried);
       else [changed, next] = [more, tried];
     }
     return next;
+  }
+
+  /** An evacuation starts only if there is room for one of the member's partitions. */
+  #ifRelieved(id: string, next: FullView | string): FullView | string {
+    if (typeof next === 'string') return next;
+    const [held, kept] = [next, next.change?.to ?? next].map((each) => replicasByNode(groupsIn(each)).get(id));
+    return kept === undefined || kept !== held ? next : this.#whyUnplaced(next, homeOf(next));
   }
 
   /** A return is never urgent, and its moves could not finish while a member is down. */
@@ -139,6 +156,7 @@ class Planner {
   }
 
   #returned(member: FullMember): FullMember {
+    invariant(member.out !== undefined, 'a member returns that is not out', member.id);
     return { ...without(member, 'out'), healed: { since: this.#wallMs, evacuations: member.healed?.evacuations ?? 0 } };
   }
 
@@ -160,26 +178,43 @@ class Planner {
     const members = view.members.map((member) => changed.find(({ id }) => id === member.id) ?? member);
     const home = homeOf(view);
     const marked = { ...view, members };
-    const isStuck = (id: string, partition: number): boolean => this.#situation.receiverFault(id, partition) !== null;
-    const to = withStandIns(marked, home, (id) => this.#roomOf(id), isStuck, isReplan);
-    if (to === null) return this.#whyUnplaced(marked, home);
     const before = view.change?.healing?.returning ?? [];
     const returning = members
       .filter((member) => member.out === undefined && (changed.includes(member) || before.includes(member.id)))
       .map(({ id }) => id);
+    const to = this.#goalFor(marked, home, returning, isReplan);
+    if (to === null) return this.#whyUnplaced(marked, home);
     // An operator's change stays the operator's, with its goal as the home placement.
-    const isOperators = view.change !== null && view.change.healing === undefined;
-    const kind = isOperators ? view.change : { healing: { returning } };
+    const kind = this.#situation.isOperatorsChange ? view.change : { healing: { returning } };
     const change = { from: shapeOf(view), ...kind, to, moves: movesTo(to, view) };
     const next = withHome({ ...marked, epoch: view.epoch + 1, change }, home);
+    checkStep(view, next);
     return isTooLarge(next) ? 'the view would be too large; use the placement “chain”' : next;
   }
 
-  #whyUnplaced(view: FullView, home: Goal): string {
-    const able = home.members
+  #goalFor(view: FullView, home: Goal, returning: readonly string[], isLasting: boolean): Goal | null {
+    const { groups, mayCompromise } = this.#situation;
+    const planned = groupsIn(view.change?.to ?? view);
+    const isStuck = (id: string, partition: number): boolean => this.#situation.receiverFault(id, partition) !== null;
+    const needsStandIn = (id: string, partition: number): boolean => {
+      if (!mayCompromise || returning.includes(id)) return false;
+      // A member that is down is evacuated as a whole, when its time has come.
+      if (planned[partition]?.includes(id)) return isLasting && this.#isAble(id) && isStuck(id, partition);
+      return isStuck(id, partition) || (this.#roomOf(id) < 1 && !groups[partition]?.includes(id));
+    };
+    const mayWait = mayCompromise && this.#ableIn(view, home).length >= home.replicationFactor;
+    return withStandIns(view, home, { roomOf: (id) => this.#roomOf(id), isStuck, isLasting, needsStandIn, mayWait });
+  }
+
+  #ableIn(view: FullView, home: Goal): string[] {
+    return home.members
       .map(({ id }) => id)
       .filter((id) => this.#isAble(id) && view.members.some((member) => member.id === id && isServing(member)));
-    const unlimited = withStandIns(view, home, (id) => (able.includes(id) ? Infinity : 0));
+  }
+
+  #whyUnplaced(view: FullView, home: Goal): string {
+    const able = this.#ableIn(view, home);
+    const unlimited = withStandIns(view, home, { roomOf: (id) => (able.includes(id) ? Infinity : 0) });
     if (unlimited === null)
       return `too few members are left: ${able.length} can take partitions, and each needs ${view.replicationFactor} replicas`;
     const gains = gainsOf(view, unlimited);

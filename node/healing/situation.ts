@@ -1,7 +1,7 @@
 /** What one node knows about the cluster at one moment, and what follows from it for the move of each partition. */
 import { replicasByNode } from '../../client/admin/goal.ts';
 import { healthFaults, isOutage } from '../../client/wire/messages/health.ts';
-import { groupBefore, groupsIn, viewKey, type FullView } from '../../client/wire/placement/full-view.ts';
+import { groupBefore, groupsIn, isServing, viewKey, type FullView } from '../../client/wire/placement/full-view.ts';
 import { partitionOf } from '../../client/wire/placement/placement.ts';
 import type { Fitness } from '../membership/health.ts';
 import { cutSources } from '../moves/next-view.ts';
@@ -12,7 +12,14 @@ type Ids = readonly string[];
 export const lackOfRoom = (ids: Ids): string =>
   `the disk of ${ids.join(', ')} would be fuller than healing.diskPercentMax allows (80% by default)`;
 
+export interface ClusterRules {
+  readonly deciders?: readonly number[] | undefined;
+  readonly mayCompromise?: boolean;
+}
+
 export class Situation {
+  /** Whether a goal may leave work for later. Nodes below level 5 would never resume it. */
+  readonly mayCompromise: boolean;
   readonly view: FullView;
   readonly states: MemberStates;
   readonly fitness: Fitness;
@@ -22,7 +29,12 @@ export class Situation {
   /** By partition, the new replica that is not settled yet, and the group from which it resyncs. */
   readonly #arrivals = new Map<number, { readonly id: string; readonly sources: Ids }>();
 
-  constructor(view: FullView, states: MemberStates, fitness: Fitness) {
+  readonly #deciders: readonly number[];
+  #partitionBytes: number | undefined;
+
+  constructor(view: FullView, states: MemberStates, fitness: Fitness, { deciders, mayCompromise = true }: ClusterRules = {}) {
+    this.mayCompromise = mayCompromise;
+    this.#deciders = deciders ?? [partitionOf(viewKey, view.partitions)];
     this.view = view;
     this.states = states;
     this.fitness = fitness;
@@ -34,8 +46,16 @@ export class Situation {
     }
   }
 
+  get isOperatorsChange(): boolean {
+    return this.view.change !== null && this.view.change.healing === undefined;
+  }
+
   /** The mean size of a partition's replica; at least 1. */
   get partitionBytes(): number {
+    return (this.#partitionBytes ??= this.#meanBytes());
+  }
+
+  #meanBytes(): number {
     const held = replicasByNode(this.groups);
     let [bytes, replicas] = [0, 0];
     for (const [id, { dataBytes, outOfSync }] of this.states) {
@@ -60,10 +80,12 @@ export class Situation {
 
   /** Why none of these partitions can move; null if one of them has a majority, and the view has one too. */
   lackOfMajority(partitions: readonly number[]): string | null {
-    const ofView = partitionOf(viewKey, this.view.partitions);
-    const replicas = this.#groupOf(ofView).join(', ');
-    if (!this.hasMajority(ofView))
-      return `the replicas that store the membership (${replicas}) have no majority that is in sync${this.#sicknessIn([ofView])}`;
+    const lost = this.#mostDeciders((partition) => !this.hasMajority(partition));
+    if (lost !== null) {
+      const groups = lost.map((partition) => this.#groupOf(partition).join(', ')).join('; ');
+      const which = this.#deciders.length === 1 ? 'the replicas' : `${lost.length} of the ${this.#deciders.length} groups`;
+      return `${which} that store the membership (${groups}) have no majority that is in sync${this.#sicknessIn(lost)}`;
+    }
     if (partitions.length === 0 || partitions.some((partition) => this.hasMajority(partition))) return null;
     return `${partitions.length} of ${this.view.partitions} partitions have no majority that is in sync${this.#sicknessIn(partitions)}`;
   }
@@ -74,8 +96,8 @@ export class Situation {
       const group = this.#groupOf(partition);
       return 2 * group.filter((id) => this.fitness.faultOf(id) === null).length <= group.length;
     };
-    const slowed = [[partitionOf(viewKey, this.view.partitions)], partitions].find((each) => each.every(needsSick));
-    const sickness = this.#sicknessIn(slowed ?? []);
+    const slowed = this.#mostDeciders(needsSick) ?? (partitions.every(needsSick) ? partitions : []);
+    const sickness = this.#sicknessIn(slowed);
     return sickness === '' ? null : `its moves need unhealthy replicas${sickness}`;
   }
 
@@ -99,7 +121,7 @@ export class Situation {
     if (isOutage(fault) && fault !== null) return `${id} cannot take partitions: ${healthFaults[fault]}`;
     const state = this.states.get(id);
     if (isSwitched && state?.outOfSync.has(partition) !== true) return null;
-    if (!isSwitched && state?.roomBytes === 0) return lackOfRoom([id]);
+    if (!isSwitched && state?.roomBytes === 0 && !this.isOperatorsChange) return lackOfRoom([id]);
     if (!this.hasMajority(partition)) return null;
     const former = isSwitched && arrival !== undefined ? arrival.sources : group;
     const sources = this.#voters(former, partition);
@@ -123,9 +145,24 @@ export class Situation {
       const fault = this.receiverFault(id, partition);
       if (fault !== null) return fault;
     }
+    if (this.view.members.some(({ id, out }) => out === 'evacuating' && to.includes(id))) return this.#lackOfReceiver(to);
     // A move settles only when all replicas have reported.
     const silent = to.filter((id) => isOutage(this.fitness.faultOf(id)));
     return silent.length > 0 ? `it waits for ${silent.join(', ')} to be up` : null;
+  }
+
+  /** Why no member can join this group; null if one can. */
+  #lackOfReceiver(group: Ids): string | null {
+    const others = this.view.members.filter((member) => isServing(member) && !group.includes(member.id));
+    const able = others.map(({ id }) => id).filter((id) => this.states.get(id)?.isWritable);
+    if (able.length === 0) return 'no other member can take its partitions';
+    return able.every((id) => (this.states.get(id)?.roomBytes ?? 0) < this.partitionBytes) ? lackOfRoom(able) : null;
+  }
+
+  /** The deciders for which this holds; null if the others are a majority. */
+  #mostDeciders(holds: (partition: number) => boolean): number[] | null {
+    const those = this.#deciders.filter(holds);
+    return 2 * those.length >= this.#deciders.length ? those : null;
   }
 
   /** Names the replicas that are connected but unhealthy, in parentheses; empty if there is none. */

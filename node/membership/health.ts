@@ -55,6 +55,8 @@ const late = { msMin: 200, msMinInOverload: 400, factor: 4 } as const;
 const distanceMsMax = 800;
 /** No load explains a write that takes this many times the limit for a late one. */
 const hangFactors = { journal: 25, table: 150 } as const;
+/** An uneven share of the load does not make one replica this many times slower than another. */
+const unevenLoadFactorMax = 50;
 const idleProbeMs = 5_000;
 /** Overload comes in waves, and its backlog outlasts it. */
 const overloadLastsMs = 10_000;
@@ -141,10 +143,31 @@ export class MemberHealth {
   mayBeLoad(id: string): boolean {
     // Nodes of lower levels do not report their load.
     if (this.#options.levels.current < levelOfHealth) return true;
+    if (this.#isFarSlower(id)) return false;
     return this.#options.topology.serving.some((other) => {
       const { isOverloaded, ownFault } = this.#conditions.get(other) ?? sound;
       return other !== id && isOverloaded && !isOutage(ownFault);
     });
+  }
+
+  /**
+   * Two slow members of a group make requests queue everywhere, which must not excuse them. Load would also show on the
+   * other replicas, which take the same writes.
+   */
+  #isFarSlower(id: string): boolean {
+    const { topology, peers, store } = this.#options;
+    const { ownFault, isOverloaded } = this.#conditions.get(id) ?? sound;
+    // The requests of its own clients can delay the answers of one member alone.
+    if (ownFault !== 'slow-disk' && isOverloaded) return false;
+    const flushMsOf = (node: string): number | undefined =>
+      (node === topology.self ? store.diskHealth.flush.bounds : peers.sessions.get(node)?.delays.get(node))?.[1];
+    const answerMsOf = (node: string): number | undefined =>
+      node === topology.self ? this.#typicalMs(({ roundTripMs }) => roundTripMs) : peers.sessions.get(node)?.roundTripMs;
+    const msOf = ownFault === 'slow-disk' ? flushMsOf : answerMsOf;
+    const ownMs = msOf(id) ?? 0;
+    if (ownMs < late.msMinInOverload) return false;
+    const isFarQuicker = (other: string): boolean => unevenLoadFactorMax * (msOf(other) ?? Infinity) < ownMs;
+    return topology.currentGroups.every(({ members }) => !members.includes(id) || members.some(isFarQuicker));
   }
 
   onCondition(from: string, [, ownFault, isOverloaded, rows]: ConditionMessage): void {

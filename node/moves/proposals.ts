@@ -8,11 +8,13 @@ import type { Client } from '../commit/client.ts';
 import type { Levels } from '../membership/levels.ts';
 import type { Store } from '../store/store.ts';
 import type { RebalanceCoordinator } from './rebalance-coordinator.ts';
+import type { ViewWriter } from './view-writer.ts';
 import type { ViewAdoption } from './views.ts';
 
 export interface ProposalsOptions {
   readonly views: Pick<ViewAdoption, 'current' | 'bytes'>;
-  readonly rebalancer: Pick<RebalanceCoordinator, 'write' | 'mayBeBehind'>;
+  readonly rebalancer: Pick<RebalanceCoordinator, 'mayBeBehind'>;
+  readonly viewWriter: Pick<ViewWriter, 'write'>;
   readonly levels: Pick<Levels, 'status'>;
   readonly store: Pick<Store, 'ownIdentity'>;
 }
@@ -32,11 +34,9 @@ export class Proposals {
   onPropose(client: Client, [, request, proposal]: Propose): void {
     const next = this.#successorBy(proposal as Proposal);
     if (next instanceof DtpError) return client.send([Tag.failed, request, next.code, next.message]);
-    this.#options.rebalancer.write(next, (answer, bytes) => {
-      if (answer[0] === Tag.committed) client.send([Tag.viewIs, request, answer[2], bytes]);
-      else if (answer[0] === Tag.failed && answer[2] !== 'wrong-view')
-        client.send([Tag.failed, request, answer[2], answer[3]]);
-      else client.send([Tag.failed, request, 'conflict', 'The view was changed concurrently.']);
+    this.#options.viewWriter.write(next, (result) => {
+      if ('bytes' in result) client.send([Tag.viewIs, request, result.version, result.bytes]);
+      else client.send([Tag.failed, request, result.code, result.message]);
     });
   }
 

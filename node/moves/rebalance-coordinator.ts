@@ -3,32 +3,21 @@
  * and needs no durable state. Two nodes may safely act as coordinator at once: at most one successor of a view is
  * committed.
  */
-import { encodeView } from '../../client/wire/placement/full-view-codec.ts';
-import { viewKey, type FullView } from '../../client/wire/placement/full-view.ts';
-import {
-  Tag,
-  type Aborted,
-  type Committed,
-  type Failed,
-  type ReportMessage,
-} from '../../client/wire/messages/messages.ts';
+import type { ReportMessage } from '../../client/wire/messages/messages.ts';
+import { viewKey } from '../../client/wire/placement/full-view.ts';
 import type { MemberHealth } from '../membership/health.ts';
-import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
-import type { OwnCommits } from '../reserved/own-commits.ts';
 import type { Store } from '../store/store.ts';
 import { nextView, type Report, type Reports } from './next-view.ts';
 import { SliceSize } from './slice-size.ts';
-import type { ViewAdoption } from './views.ts';
+import type { ViewWriter } from './view-writer.ts';
 
 export interface RebalanceCoordinatorOptions {
   readonly topology: Topology;
   readonly health: Pick<MemberHealth, 'bestConnectedFirst' | 'isLinkBroken'>;
-  readonly views: Pick<ViewAdoption, 'current'>;
-  readonly ownCommits: Pick<OwnCommits, 'write'>;
+  readonly viewWriter: Pick<ViewWriter, 'write'>;
   readonly store: Pick<Store, 'storeId'>;
   readonly pacer: { readonly hasForegroundWork: boolean };
-  readonly outbox: Outbox;
   readonly nowMs: () => number;
 }
 
@@ -148,17 +137,7 @@ export class RebalanceCoordinator {
     if (next.moves.at(-1)?.epoch === next.epoch) this.#sliceSize.switched(slice, nowMs());
     this.#isWriting = true;
     this.#wroteAtMs = nowMs();
-    this.write(next, () => (this.#isWriting = false));
-  }
-
-  /** Commits a successor of the current view, unless that view already has one. */
-  write(next: FullView, done: (answer: Committed | Aborted | Failed, bytes: Uint8Array) => void): void {
-    const { topology, views, ownCommits, outbox } = this.#options;
-    const bytes = encodeView(next);
-    ownCommits.write(viewKey, bytes, views.current.version, (answer) => {
-      if (answer[0] === Tag.committed) outbox.send(topology.self, [Tag.notice, viewKey, answer[2], bytes]);
-      done(answer, bytes);
-    });
+    this.#options.viewWriter.write(next, () => (this.#isWriting = false));
   }
 
   #reportsFrom(epochMin: number): Reports {

@@ -60,7 +60,11 @@ export class ViewAdoption {
   }
 
   get current(): VersionedView {
-    return { view: fullViewOf(this.#options.topology.view), version: this.#record?.[1] ?? 0 };
+    return { view: fullViewOf(this.#options.topology.view), version: this.version };
+  }
+
+  get version(): Version {
+    return this.#record?.[1] ?? 0;
   }
 
   get bytes(): Uint8Array {
@@ -79,7 +83,7 @@ export class ViewAdoption {
     return this.#epochBefore(this.#options.outcomeRetentionMs / 2);
   }
 
-  /** Takes in a committed version of the view's key, from any source. */
+  /** Takes in a decided view, from any source. */
   learn(version: Version, bytes: Uint8Array): void {
     const { store, topology, nowMs } = this.#options;
     if (!this.#isNewer(version)) return;
@@ -110,6 +114,8 @@ export class ViewAdoption {
     const { topology, store } = this.#options;
     const partition = topology.partitionOf(viewKey);
     if (store.format.level < levelOfChanges || !topology.isMine(partition)) return;
+    // The key does not have the views that deciders choose.
+    if (topology.full?.deciders !== undefined) return;
     if (this.#record !== null) store.install(partition, viewKey, this.#record[1], this.#record[2]);
     const entry = store.entry(viewKey);
     if (entry?.value) this.learn(entry.version, entry.value);

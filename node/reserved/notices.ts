@@ -7,6 +7,7 @@
  */
 import { Tag, type Holding, type Notice as NoticeMessage } from '../../client/wire/messages/messages.ts';
 import { each } from '../../client/wire/messages/flat.ts';
+import { isRegisterKey } from '../../client/wire/placement/decider-keys.ts';
 import { viewKey } from '../../client/wire/placement/full-view.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import type { Outbox } from '../membership/outbox.ts';
@@ -26,10 +27,12 @@ export class Notices {
 
   constructor(options: NoticesOptions) {
     this.#options = options;
-    for (const notice of options.rows.read()) this.#latest.set(notice.key, notice);
+    for (const notice of options.rows.read()) if (!isRegisterKey(notice.key)) this.#latest.set(notice.key, notice);
     options.rows.listen(({ key, version, value }) => {
       // A view is adopted after the work that delivered it has ended. moves/views.ts stores and forwards it.
       if (key === viewKey) this.#send(options.topology.self, { key, version, value });
+      // Only the version is kept, which `NoticeRows.newest` needs.
+      else if (isRegisterKey(key)) options.rows.keep({ key, version, value: null });
       else this.learn(key, version, value);
     });
   }

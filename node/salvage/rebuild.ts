@@ -8,6 +8,7 @@
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import type { Work } from '../../client/wire/messages/work.ts';
 import { encodeView, type VersionedView } from '../../client/wire/placement/full-view-codec.ts';
+import { isRegisterKey } from '../../client/wire/placement/decider-keys.ts';
 import { groupsIn, listOf, shapeOf, viewKey, type FullView } from '../../client/wire/placement/full-view.ts';
 import { isReserved } from '../../client/wire/placement/reserved-keys.ts';
 import { homeOf, withHome } from '../../client/wire/placement/stand-ins.ts';
@@ -136,7 +137,7 @@ class Merge {
     if (this.#wasDeleted(key, version)) return;
     const write = { version, value: value && Uint8Array.from(value) };
     if (!isReserved(key)) this.install(key, write);
-    else if (key !== viewKey && version > (this.reserved.get(key)?.version ?? 0)) this.reserved.set(key, write);
+    else if (key !== viewKey && !isRegisterKey(key) && version > (this.reserved.get(key)?.version ?? 0)) this.reserved.set(key, write);
   }
 
   install(key: Key, { version, value }: Write): void {

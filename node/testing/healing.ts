@@ -3,6 +3,7 @@
  * the same data on all replicas. A cluster that gives right answers and never gets there has failed too.
  */
 import type { ChangeStatus } from '../../client/wire/messages/change-status.ts';
+import { isRegisterKey } from '../../client/wire/placement/decider-keys.ts';
 import { viewKey } from '../../client/wire/placement/full-view.ts';
 import { isReserved } from '../../client/wire/placement/reserved-keys.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
@@ -88,6 +89,7 @@ export function unfinishedChange({ roster: { view, outcasts }, nodes }: SimClust
   if (view.change !== null) return `a change is under way ${steward}`;
   if (view.moves.length > 0) return `the groups of epoch ${view.needed} are needed ${steward}`;
   if (odd !== undefined) return `${odd.id} is ${odd.out ?? odd.state} ${steward}`;
+  if (view.home !== undefined) return `stand-ins are left ${steward}`;
   if (view.gone.some(({ epoch }) => epoch > view.needed)) return `a node that is gone is not closed yet ${steward}`;
   if (outcasts.length > 0) return `${outcasts.join(', ')} runs on, and is removed or replaced`;
   for (const { id, epoch, toCopy, toDelete } of statuses) {
@@ -122,7 +124,7 @@ export function differencesOnDisk(cluster: SimCluster): string[] {
   const reserved = new Map<Key, Version>();
   for (let partition = 0; partition < cluster.config.view.partitions; partition++) {
     const [first, ...others] = placement.groupOf(partition).map((id) => copyOf(cluster, id, partition)) as [Copy, ...Copy[]];
-    for (const [key, row] of first.rows) if (isReserved(key)) reserved.set(key, decodeRow(key, Buffer.from(row, 'hex')).version);
+    for (const [key, row] of first.rows) if (isReserved(key) && !isRegisterKey(key)) reserved.set(key, decodeRow(key, Buffer.from(row, 'hex')).version);
     for (const id of cluster.ids) {
       // A flipped bit of a key may have put a row anywhere.
       if (placement.groupOf(partition).includes(id) || cluster.spoilt(id) !== 'no') continue;
@@ -132,9 +134,13 @@ export function differencesOnDisk(cluster: SimCluster): string[] {
     for (const other of others) {
       for (const key of new Set([...first.rows.keys(), ...other.rows.keys()])) {
         const isSame = first.rows.get(key) === other.rows.get(key) || isCollected(key, first, other) || isCollected(key, other, first);
-        if (!isSame) differences.push(`replicas-differ: on disk, ${JSON.stringify(decodeKey(key))} is not the same on ${first.id} and ${other.id}`);
+        if (!isSame) differences.push(`replicas-differ: on disk, ${JSON.stringify(isReserved(key) ? key : decodeKey(key))} is not the same on ${first.id} and ${other.id}`);
       }
     }
+  }
+  // The views that deciders choose are in no key, so every node must have the newest that any has.
+  if (cluster.roster.view.deciders !== undefined) {
+    reserved.set(viewKey, Math.max(...cluster.ids.map((id) => viewIn(decrypted(cluster.world.host(id).disk.table))?.[1] ?? 0)));
   }
   differences.push(...cluster.ids.flatMap((id) => [...cluster.tableFaults(id, true), ...cluster.encryption.faultsOn(id)]));
   return [...differences, ...cluster.ids.flatMap((id) => noticesMissedBy(cluster, id, reserved))];

@@ -4,9 +4,13 @@
  * It knows none of the planner's rules. It takes the faults from the simulator, and asks only what the commit protocol
  * allows: a replica can be added if the view can be written, and if a sound machine reaches a majority of the group.
  */
+import { firstDecidersKeyOf } from '../../client/wire/placement/decider-keys.ts';
 import { groupBefore, groupsIn, viewKey, type FullView } from '../../client/wire/placement/full-view.ts';
 import { partitionOf } from '../../client/wire/placement/placement.ts';
+import { decodeFirstDeciders } from '../moves/deciders.ts';
+import { noticeIn } from '../store/notice-rows.ts';
 import type { SimCluster } from './cluster.ts';
+import { decrypted } from './world/encrypted-image.ts';
 
 interface Status {
   readonly epoch: number;
@@ -28,6 +32,16 @@ const collectionMsMax = 1_000;
 /** Null if the cluster has all the replicas that it can have, and keeps no state that it could drop. */
 export function unreplicated(cluster: SimCluster): string | null {
   return new Replication(cluster).shortfall();
+}
+
+/** The partitions of which a majority must agree to the next view, as the view or the disks of running nodes name them. */
+export function decidersOf({ roster: { view }, nodes, world }: SimCluster): readonly number[] {
+  if (view.deciders !== undefined) return view.deciders;
+  for (const id of nodes.keys()) {
+    const first = noticeIn(decrypted(world.host(id).disk.table), firstDecidersKeyOf(view.partitions))?.value;
+    if (first) return decodeFirstDeciders(first)[1];
+  }
+  return [partitionOf(viewKey, view.partitions)];
 }
 
 class Replication {
@@ -60,8 +74,9 @@ class Replication {
     const receivers = view.members
       .filter(({ id, state }) => state !== 'leaving' && this.#live.has(id) && !this.#cluster.lastingFaults.sick.has(id))
       .map(({ id }) => id);
-    const mayWriteView = [...this.#live.keys()].some((id) =>
-      this.#reachesMajority(id, partitionOf(viewKey, view.partitions)),
+    const deciders = decidersOf(this.#cluster);
+    const mayWriteView = [...this.#live.keys()].some(
+      (id) => 2 * deciders.filter((partition) => this.#reachesMajority(id, partition)).length > deciders.length,
     );
     if (!mayWriteView || receivers.length < view.replicationFactor) return null;
     const healable = lacking.filter((partition) => this.#canGrow(partition, receivers));

@@ -5,6 +5,7 @@ import { Groups, type GroupsMistake, type GroupsScope } from './groups.ts';
 import { Query, type QueryMistake } from './query.ts';
 import { Receiver, type ReceiverMistake } from './receiver.ts';
 import { search, type Finding } from './search.ts';
+import { Succession, type SuccessionMistake } from './succession.ts';
 
 export interface Run<Mistake = never> {
   readonly name: string;
@@ -47,6 +48,11 @@ function receiver(views: string): Run<ReceiverMistake> {
 
 function query(views: string): Run<QueryMistake> {
   return { name: `query ${views}`, isLarge: false, search: (mistake) => search(new Query(views, mistake)) };
+}
+
+function succession(...ballots: number[]): Run<SuccessionMistake> {
+  const name = `succession with ballots ${ballots.join(', ')}`;
+  return { name, isLarge: false, search: (mistake) => search(new Succession(ballots, mistake)) };
 }
 
 const large = <Mistake>(run: Run<Mistake>): Run<Mistake> => ({ ...run, isLarge: true });
@@ -137,6 +143,16 @@ const ofQuery: Shows<QueryMistake> = {
   'a denial is no promise': [query('abc abd'), twice],
 };
 
+const ofSuccession: Shows<SuccessionMistake> = {
+  'the view’s key is written after the handover': [succession(1, 2), twice],
+  'the handover does not read the view’s key': [succession(1, 2), twice],
+  'a ballot is promised twice': [large(succession(1, 1, 2)), twice],
+  'an accepted view is ignored': [succession(1, 2), twice],
+  'an acceptance overwrites a later promise': [succession(1, 2), twice],
+  'one register chooses a view': [succession(1, 2), twice],
+  'a register of the next view counts as empty': [succession(1, 2), twice],
+};
+
 function planted<Mistake extends string>(shows: Shows<Mistake>) {
   return (Object.keys(shows) as Mistake[]).map((name) => {
     const [run, fault] = shows[name];
@@ -150,6 +166,7 @@ export const mistakes = [
   ...planted(ofCompany),
   ...planted(ofReceiver),
   ...planted(ofQuery),
+  ...planted(ofSuccession),
 ];
 
 const further: readonly Run[] = [
@@ -172,6 +189,7 @@ const further: readonly Run[] = [
     ...['abc abcd', 'a ab abc', 'ab abc bc', 'ab abc ab'].map((views) => groups(views, get, 'lost disk')),
     ...['abc abcd', 'abcd abc', 'abc abd ade', 'abc abcd abcde'].map((views) => groups(views, 'one update', 'death')),
     ...['abc abd', 'ab abc', 'abc abcd'].map((views) => decree({ groups: views, recoveries: 2 })),
+    succession(1, 2, 3),
     decree({ groups: 'abcd abc', recoveries: 1 }),
     company('batch', 'abc', 'abc abd'),
     company('batch', 'abc', 'abd abc', 1),

@@ -73,6 +73,35 @@ it('nothing is evacuated if all members are slow', async () => {
   expect(await failuresOf(run, { healing: { replaceAfterMs: 8_000 } })).toEqual([]);
 });
 
+it('nothing is evacuated while all processors are overloaded', async () => {
+  await simulate({ seed: 1, nodes: 4, healing: { replaceAfterMs: 3_000 } }, async ({ db, cluster, sleep }) => {
+    const limit = cluster.limit(['n1', 'n2', 'n3', 'n4'], { processorSpeed: 0.005 });
+    const calls = [];
+    for (; calls.length < 2_400; await sleep(5))
+      calls.push(db.set(['key', calls.length], 1, { timeoutMs: 2_000 }).then(() => true, () => false));
+    const failed = (await Promise.all(calls)).filter((isDone) => !isDone);
+    expect(failed.length).toBeGreaterThan(calls.length / 4);
+    limit.heal();
+    await sleep(3_000);
+    expect((await db.members()).view.epoch).toBe(1);
+  });
+});
+
+it.each([
+  ['disks', (cluster, id) => cluster.slowDisk(id, 1_500)],
+  ['links', (cluster, id) => cluster.slow([id], 700)],
+])('two replicas with slow %s are evacuated, although requests queue because of them', async (_name, slow) => {
+  await simulate({ seed: 1, nodes: 5, healing: { replaceAfterMs: 15_000 } }, async ({ db, cluster, sleep }) => {
+    const faults = ['n1', 'n2'].map((id) => slow(cluster, id));
+    const calls = [];
+    for (; calls.length < 700; await sleep(50)) calls.push(db.set(['key', calls.length], 1).catch(() => {}));
+    const { members } = (await db.members()).view;
+    expect(members.filter(({ out }) => out).map(({ id }) => id)).toEqual(['n1', 'n2']);
+    for (const fault of faults) fault.heal();
+    await Promise.all(calls);
+  });
+});
+
 it('healthy members send each other nothing about their health', async () => {
   const run = async ({ cluster, sleep }: Stage) => {
     const sent = () =>

@@ -80,3 +80,48 @@ it('the slow disks of evacuated members do not hide another one', async () => {
   };
   expect(await failuresOf(run, { nodes: 6 })).toEqual([]);
 });
+
+it('a drain goes around a broken link, and the receiver gets its share from the stand-ins', async () => {
+  const run = async ({ db, cluster, view, sleep, until, actionFor, healed }: Stage) => {
+    const cut = cluster.world.network.partition(['n3'], ['n1', 'n2']);
+    await sleep(3_000);
+    const { view: begun } = await db.changeMembers({ drain: ['n1'] });
+    await until(() => (/^others hold/.test(actionFor('n3', 'n4')?.reason) ? null : 'n3 has no stand-ins'));
+    await until(() => ((view().home ?? view().change) === null ? null : 'moves are left'));
+    cut.heal();
+    await healed();
+    assert.deepEqual(groupsIn(view()), groupsIn(begun.change.to));
+  };
+  expect(await failuresOf(run, { nodes: 6, partitions: 16 })).toEqual([]);
+});
+
+it('the partitions that fit are evacuated, and the others follow when there is room', async () => {
+  const run = async ({ cluster, fill, blocked, inPhase, shareOf }: Stage) => {
+    const share = shareOf('n2');
+    fill(8_000, 'n3', 'n4');
+    cluster.switchOff('n2');
+    await blocked('n2', /disk of n3.*disk of n4/);
+    expect(shareOf('n2')).toBeLessThan(share);
+    fill(0, 'n3', 'n4');
+    await inPhase('n2', 'released');
+  };
+  expect(await failuresOf(run, { nodes: 4 })).toEqual([]);
+});
+
+it('replicas that had to share a zone are separated when the obstacle is gone', async () => {
+  const zones = { n1: 'a', n2: 'b', n3: 'c', n4: 'a', n5: 'b', n6: 'c' };
+  const run = async ({ cluster, view, fill, until, sleep, inPhase, replicated }: Stage) => {
+    const isApart = () => groupsIn(view()).every((group) => new Set(group.map((id) => zones[id])).size === 3);
+    fill(8_000, 'n5');
+    cluster.switchOff('n2');
+    await inPhase('n2', 'released');
+    assert(!isApart());
+    cluster.world.host('n5').disk.space = undefined;
+    await until(() => (isApart() ? null : 'replicas share a zone'));
+    await replicated();
+    const { epoch } = view();
+    await sleep(4_000);
+    assert.equal(view().epoch, epoch);
+  };
+  expect(await failuresOf(run, { nodes: 6, zones })).toEqual([]);
+});

@@ -79,8 +79,10 @@ describe('an evacuation', () => {
 
   it('counts the size of the partitions against the room on each disk', () => {
     const view = cluster(4);
-    expect(step(view, ['n2'], { dataBytes: 9_600, roomBytes: 3_100 }).obstacles.get('n2')).toMatch(/n1, n3, n4/);
-    expect(step(view, ['n2'], { dataBytes: 9_600, roomBytes: 3_200 }).next).not.toBeNull();
+    const stepWith = (roomBytes: number) => step(view, ['n2'], { dataBytes: 9_600, roomBytes });
+    expect(stepWith(99).obstacles.get('n2')).toMatch(/n1, n3, n4/);
+    expect(stepWith(3_100).next?.change?.moves).toBe(3 * 31);
+    expect(stepWith(3_200).next?.change?.moves).toBe(3 * 32);
   });
 
   it('turns from a full receiver to others, but not back to one that was full', () => {
@@ -90,8 +92,11 @@ describe('an evacuation', () => {
     };
     const next = turn(step(cluster(5), ['n2']).next!, 'n5')!;
     expect(gainsOf(next, next.change!.to).has('n5')).toBe(false);
-    expect([turn(next, 'n5'), turn(next, 'n4', 'n5')]).toEqual([null, null]);
-    expect(turn(next, 'n4')).not.toBeNull();
+    expect(turn(next, 'n5')).toBeNull();
+    const last = turn(next, 'n4', 'n5')!;
+    expect(gainsOf(last, last.change!.to).has('n5')).toBe(false);
+    expect(turn(last, 'n4', 'n5')).toBeNull();
+    expect(turn(last, 'n4')).not.toBeNull();
   });
 
   it('turns from a receiver that makes no progress for an unknown reason', () => {

@@ -1,7 +1,7 @@
 /**
  * The complete view used by nodes and operators: the current, target and recent placement of partitions.
  *
- * It is the value of a system key, so the next view is written by a transaction that has read this one. It records the
+ * Each view has at most one successor (node/moves/view-writer.ts). It records the
  * groups of every earlier view that is still needed, so a node may skip views, or have none, and catch up from the
  * newest alone.
  */
@@ -80,6 +80,8 @@ export interface FullView extends View {
   readonly change: Change | null;
   /** The placement of `shapeOf(view)` that returns when no member is out (stand-ins.ts). */
   readonly home?: Replicas;
+  /** The partitions of which a majority chooses the next view. Absent while the view's key alone does. */
+  readonly deciders?: readonly number[];
   /** The oldest epoch whose groups may still have an undecided transaction, or be queried about one. */
   readonly needed: number;
   /** All moves since epoch `needed`, oldest first. */

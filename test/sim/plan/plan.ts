@@ -232,7 +232,7 @@ function drawInjections(random: Random, scene: Scene, lengthMs: number, wanted: 
     if (!mayForget && forgetful.has(fault.name)) continue;
     const own = random.fork(fault.name);
     // The scene says whether members change.
-    const chance = absenceFaults.includes(fault.name) ? 0.5 : share * (fault.weight?.(scene) ?? 1);
+    const chance = grayFailures.includes(fault) ? 0.9 : absenceFaults.includes(fault.name) ? 0.5 : share * (fault.weight?.(scene) ?? 1);
     if (fault !== membership && !(wanted?.includes(fault.name) ?? own.chance(chance))) continue;
     const everyMs = own.between(...fault.everyMs) * (lengthMs / durationMs.usual);
     for (let atMs = own.exponential(everyMs); atMs < lengthMs; atMs += own.exponential(everyMs)) {

@@ -7,7 +7,7 @@ import { partitionOf } from '../../../client/wire/placement/placement.ts';
 import { FrameWatch } from '../../../node/testing/faults/frame-watch.ts';
 import { unhealed } from '../../../node/testing/healing.ts';
 import type { ClusterShape } from '../../../node/testing/plan/shape.ts';
-import { unreplicated } from '../../../node/testing/replication.ts';
+import { decidersOf, unreplicated } from '../../../node/testing/replication.ts';
 import { tryScripts, type Scene, type Script } from './blocks/scripted.ts';
 
 const shape = {
@@ -33,6 +33,7 @@ function stageOf(scene: Scene) {
     (cluster.nodes.get(at)?.status['healing'] as HealingAction[]).find(({ node }) => node === id);
   return {
     ...scene,
+    until,
     view,
     phaseOf,
     actionFor,
@@ -102,15 +103,27 @@ export const selfHealingScripts = {
     assert.deepEqual(new Set(await db.getMany(keys)), new Set(['last']));
   }),
 
-  'nothing starts while the view has no majority': script(async ({ cluster, view, blocked }) => {
-    const [first, second, third] = groupsIn(view())[partitionOf(viewKey, view().partitions)] as [
-      string,
-      string,
-      string,
-    ];
+  'the other partitions are healed while that of the view’s key has no majority': script(async (stage) => {
+    const { cluster, view, blocked, healed } = stage;
+    const [first = '', second = '', third] = groupsIn(view())[partitionOf(viewKey, view().partitions)] ?? [];
     for (const id of [first, second]) cluster.switchOff(id);
-    await blocked(first, /store the membership/, third);
+    for (const id of [first, second]) await blocked(id, /partitions have no majority/, third);
+    for (const group of groupsIn(view())) assert.equal(group.includes(first), group.includes(second));
+    for (const id of [first, second]) cluster.switchOn(id);
+    await healed();
   }),
+
+  'nothing starts while most deciders have no majority': script(
+    async ({ cluster, view, blocked }) => {
+      // All groups have n5, so it breaks half of them with any other member.
+      const holds = (id: string) => decidersOf(cluster).filter((each) => groupsIn(view())[each]?.includes(id)).length;
+      const other = holds('n3') > holds('n4') ? 'n3' : 'n4';
+      for (const id of ['n5', other]) cluster.switchOff(id);
+      await blocked('n5', /2 of the 3 groups that store the membership/);
+      assert.equal(view().epoch, 1);
+    },
+    { partitions: 32, zones: { n1: 'a', n2: 'a', n3: 'b', n4: 'b', n5: 'c' } },
+  ),
 
   'too few members are left until one joins': script(
     async ({ db, cluster, blocked, inPhase }) => {

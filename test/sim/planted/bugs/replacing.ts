@@ -21,7 +21,7 @@ export const replacingBugs: readonly PlantedBug[] = [
   }),
   bug('evacuates-onto-full-disk', 'A member whose disk is nearly full gets partitions.', {
     module: standIns,
-    find: '$countsOf($id).room < 1',
+    find: 'this.$countsOf($id).room < 1',
     replace: 'false',
   }),
   bug('evacuates-absent-zone', 'A zone whose members are all absent is evacuated.', {

@@ -3,6 +3,8 @@ import type { PlantedBug } from '../bug.ts';
 
 const nextView = 'node/moves/next-view.ts';
 const reporter = 'node/moves/reporter.ts';
+const viewBallot = 'node/moves/view-ballot.ts';
+const viewWriter = 'node/moves/view-writer.ts';
 const views = 'node/moves/views.ts';
 
 export const steeringBugs: readonly PlantedBug[] = [
@@ -10,7 +12,37 @@ export const steeringBugs: readonly PlantedBug[] = [
     name: 'successor-written-blindly',
     faults: ['membership'],
     wrong: 'The next view is written without reading the current one, so a view may get two successors.',
-    patches: [{ module: 'node/moves/rebalance-coordinator.ts', find: '$views.current.version', replace: 'null' }],
+    patches: [{ module: viewWriter, find: '[this.$first, 0, viewKey, $version]', replace: '[this.$first, 0]' }],
+  },
+  {
+    name: 'view-key-ignores-deciders',
+    faults: ['membership', 'crash-at-move'],
+    wrong: 'The view’s key is written although deciders have taken over.',
+    patches: [{ module: viewWriter, find: '[this.$first, 0, viewKey, $version]', replace: '[viewKey, $version]' }],
+  },
+  {
+    name: 'deciders-choose-for-older-view',
+    faults: ['membership', 'crash-at-move'],
+    wrong: 'Deciders choose a successor for a view that has one in the view’s key.',
+    patches: [{ module: viewWriter, find: '$views.version >= $since', replace: 'true' }],
+  },
+  {
+    name: 'view-ballot-ignores-accepted',
+    faults: ['membership', 'crash-at-move'],
+    wrong: 'A ballot proposes its own view although a register has accepted another.',
+    patches: [{ module: viewBallot, find: 'this.$latest ?? $propose($version)', replace: '$propose($version)' }],
+  },
+  {
+    name: 'view-chosen-by-one-decider',
+    faults: ['membership', 'crash-at-move'],
+    wrong: 'One register’s acceptance chooses a view.',
+    patches: [{ module: viewBallot, find: 'this.$isMajority(this.#acceptances)', replace: 'true' }],
+  },
+  {
+    name: 'view-ballot-in-past-epoch',
+    faults: ['membership', 'crash-at-move'],
+    wrong: 'A ballot uses a register that has moved on to a later view.',
+    patches: [{ module: viewBallot, find: '$register.epoch > $epoch', replace: 'false' }],
   },
   {
     name: 'view-used-before-durable',
