@@ -6,7 +6,10 @@ export function checkStep(view: FullView, next: FullView): void {
   const { change, members } = next;
   invariant(change !== null, 'a healing step without a goal');
   invariant(next.replicas === view.replicas && next.moves === view.moves, 'a healing step changes a group');
-  invariant(members.every(({ state }, at) => state === view.members[at]?.state), 'a healing step adds or removes a member');
+  invariant(
+    members.every(({ state }, at) => state === view.members[at]?.state),
+    'a healing step adds or removes a member',
+  );
   const out = members.filter((member) => member.state === 'in' && member.out !== undefined).map(({ id }) => id);
   invariant(out.length === 0 || next.home !== undefined, 'a member is out, and its home placement is lost');
   const [groups, goal] = [groupsIn(view), groupsIn(change.to)];

@@ -32,7 +32,12 @@ export class Situation {
   readonly #deciders: readonly number[];
   #partitionBytes: number | undefined;
 
-  constructor(view: FullView, states: MemberStates, fitness: Fitness, { deciders, mayCompromise = true }: ClusterRules = {}) {
+  constructor(
+    view: FullView,
+    states: MemberStates,
+    fitness: Fitness,
+    { deciders, mayCompromise = true }: ClusterRules = {},
+  ) {
     this.mayCompromise = mayCompromise;
     this.#deciders = deciders ?? [partitionOf(viewKey, view.partitions)];
     this.view = view;
@@ -83,7 +88,8 @@ export class Situation {
     const lost = this.#mostDeciders((partition) => !this.hasMajority(partition));
     if (lost !== null) {
       const groups = lost.map((partition) => this.#groupOf(partition).join(', ')).join('; ');
-      const which = this.#deciders.length === 1 ? 'the replicas' : `${lost.length} of the ${this.#deciders.length} groups`;
+      const which =
+        this.#deciders.length === 1 ? 'the replicas' : `${lost.length} of the ${this.#deciders.length} groups`;
       return `${which} that store the membership (${groups}) have no majority that is in sync${this.#sicknessIn(lost)}`;
     }
     if (partitions.length === 0 || partitions.some((partition) => this.hasMajority(partition))) return null;
@@ -145,7 +151,8 @@ export class Situation {
       const fault = this.receiverFault(id, partition);
       if (fault !== null) return fault;
     }
-    if (this.view.members.some(({ id, out }) => out === 'evacuating' && to.includes(id))) return this.#lackOfReceiver(to);
+    if (this.view.members.some(({ id, out }) => out === 'evacuating' && to.includes(id)))
+      return this.#lackOfReceiver(to);
     // A move settles only when all replicas have reported.
     const silent = to.filter((id) => isOutage(this.fitness.faultOf(id)));
     return silent.length > 0 ? `it waits for ${silent.join(', ')} to be up` : null;

@@ -162,7 +162,9 @@ export class MemberHealth {
     const flushMsOf = (node: string): number | undefined =>
       (node === topology.self ? store.diskHealth.flush.bounds : peers.sessions.get(node)?.delays.get(node))?.[1];
     const answerMsOf = (node: string): number | undefined =>
-      node === topology.self ? this.#typicalMs(({ roundTripMs }) => roundTripMs) : peers.sessions.get(node)?.roundTripMs;
+      node === topology.self
+        ? this.#typicalMs(({ roundTripMs }) => roundTripMs)
+        : peers.sessions.get(node)?.roundTripMs;
     const msOf = ownFault === 'slow-disk' ? flushMsOf : answerMsOf;
     const ownMs = msOf(id) ?? 0;
     if (ownMs < late.msMinInOverload) return false;

@@ -54,8 +54,12 @@ interface Candidate {
 function safestGroups(view: FullView, isHealthy: (id: string) => boolean): Candidate[] {
   // A view without moves may stay for years, so it must not reflect a passing sickness.
   const mayLast = view.change === null && view.moves.length === 0;
-  const able = new Set(view.members.filter((each) => isServing(each) && (mayLast || isHealthy(each.id))).map(({ id }) => id));
-  const arriving = new Map(view.moves.filter(({ isSettled }) => !isSettled).map((move) => [move.partition, move.added]));
+  const able = new Set(
+    view.members.filter((each) => isServing(each) && (mayLast || isHealthy(each.id))).map(({ id }) => id),
+  );
+  const arriving = new Map(
+    view.moves.filter(({ isSettled }) => !isSettled).map((move) => [move.partition, move.added]),
+  );
   const byName = new Map<string, Candidate>();
   let most = -Infinity;
   for (const [partition, group] of groupsIn(view).entries()) {

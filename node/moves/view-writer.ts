@@ -18,7 +18,14 @@ import type { Topology } from '../membership/topology.ts';
 import type { Notices } from '../reserved/notices.ts';
 import type { OwnCommits } from '../reserved/own-commits.ts';
 import type { Store } from '../store/store.ts';
-import { decidersFor, decodeFirstDeciders, encodeFirstDeciders, levelOfDeciders, needsDeciders, type FirstDeciders } from './deciders.ts';
+import {
+  decidersFor,
+  decodeFirstDeciders,
+  encodeFirstDeciders,
+  levelOfDeciders,
+  needsDeciders,
+  type FirstDeciders,
+} from './deciders.ts';
 import { registerIn, ViewBallot, type BallotResult, type EncodedView, type ViewBallotOptions } from './view-ballot.ts';
 import type { ViewAdoption } from './views.ts';
 
@@ -56,7 +63,10 @@ const unavailable = {
   code: 'unavailable',
   message: 'Most of the replica groups that store the membership have no majority. See dtp status.',
 } as const;
-const unknown = { code: 'outcome-unknown', message: 'The change was proposed, but was not confirmed in time.' } as const;
+const unknown = {
+  code: 'outcome-unknown',
+  message: 'The change was proposed, but was not confirmed in time.',
+} as const;
 
 export class ViewWriter {
   readonly #options: ViewWriterOptions;
@@ -201,7 +211,8 @@ export class ViewWriter {
   }
 
   #answerWith(successor: EncodedView): void {
-    if (this.#request !== null) this.#answer(Buffer.compare(successor.bytes, this.#request.bytes) === 0 ? successor : conflict);
+    if (this.#request !== null)
+      this.#answer(Buffer.compare(successor.bytes, this.#request.bytes) === 0 ? successor : conflict);
   }
 
   #giveUp(why: WriteResult): void {

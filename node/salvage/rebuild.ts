@@ -137,7 +137,8 @@ class Merge {
     if (this.#wasDeleted(key, version)) return;
     const write = { version, value: value && Uint8Array.from(value) };
     if (!isReserved(key)) this.install(key, write);
-    else if (key !== viewKey && !isRegisterKey(key) && version > (this.reserved.get(key)?.version ?? 0)) this.reserved.set(key, write);
+    else if (key !== viewKey && !isRegisterKey(key) && version > (this.reserved.get(key)?.version ?? 0))
+      this.reserved.set(key, write);
   }
 
   install(key: Key, { version, value }: Write): void {

@@ -40,7 +40,10 @@ interface State {
 const empty: Register = { writer: -1, promised: 0, ballot: 0, view: '', isOfNextView: false };
 /** The argument has a bit for each of the three registers. */
 const isMajority = (set: number): boolean => (set & (set - 1)) !== 0;
-const withSuccessor = (state: State, view: string): State => ({ ...state, successors: [...new Set([...state.successors, view])] });
+const withSuccessor = (state: State, view: string): State => ({
+  ...state,
+  successors: [...new Set([...state.successors, view])],
+});
 
 export class Succession implements Model<State> {
   readonly first: State;
@@ -89,17 +92,24 @@ export class Succession implements Model<State> {
     const [register, proposer, ballot] = [state.registers[at]!, state.proposers[by]!, this.#ballots[by]!];
     const least = register.promised + Number(this.#mistake !== 'a ballot is promised twice');
     if (register.isOfNextView || ballot < least || proposer.promises & (1 << at)) return;
-    const adopts = !isMajority(proposer.promises) && register.ballot > proposer.ballot && this.#mistake !== 'an accepted view is ignored';
+    const adopts =
+      !isMajority(proposer.promises) &&
+      register.ballot > proposer.ballot &&
+      this.#mistake !== 'an accepted view is ignored';
     step(`r${at} promises ballot ${ballot} to p${by}`, {
       ...state,
       registers: changed(state.registers, at, { writer: by, promised: ballot }),
-      proposers: changed(state.proposers, by, { promises: proposer.promises | (1 << at), ...(adopts && { ballot: register.ballot, view: register.view }) }),
+      proposers: changed(state.proposers, by, {
+        promises: proposer.promises | (1 << at),
+        ...(adopts && { ballot: register.ballot, view: register.view }),
+      }),
     });
   }
 
   #accept(state: State, by: number, at: number, step: Step<State>): void {
     const [{ promises, view, ...proposer }, ballot] = [state.proposers[by]!, this.#ballots[by]!];
-    const isUnchanged = state.registers[at]!.writer === by || this.#mistake === 'an acceptance overwrites a later promise';
+    const isUnchanged =
+      state.registers[at]!.writer === by || this.#mistake === 'an acceptance overwrites a later promise';
     if (!isMajority(promises) || !isUnchanged) return;
     const acceptances = proposer.acceptances | (1 << at);
     const next = {

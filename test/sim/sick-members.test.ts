@@ -78,7 +78,12 @@ it('nothing is evacuated while all processors are overloaded', async () => {
     const limit = cluster.limit(['n1', 'n2', 'n3', 'n4'], { processorSpeed: 0.005 });
     const calls = [];
     for (; calls.length < 2_400; await sleep(5))
-      calls.push(db.set(['key', calls.length], 1, { timeoutMs: 2_000 }).then(() => true, () => false));
+      calls.push(
+        db.set(['key', calls.length], 1, { timeoutMs: 2_000 }).then(
+          () => true,
+          () => false,
+        ),
+      );
     const failed = (await Promise.all(calls)).filter((isDone) => !isDone);
     expect(failed.length).toBeGreaterThan(calls.length / 4);
     limit.heal();

@@ -35,7 +35,13 @@ export interface Receivers {
   readonly mayWait: boolean;
 }
 
-const unhindered: Receivers = { roomOf: () => Infinity, isStuck: () => false, isLasting: true, needsStandIn: () => false, mayWait: false };
+const unhindered: Receivers = {
+  roomOf: () => Infinity,
+  isStuck: () => false,
+  isLasting: true,
+  needsStandIn: () => false,
+  mayWait: false,
+};
 
 /** Returns `home` itself if it needs no stand-in, and null if some partition finds none. */
 export function withStandIns(view: FullView, home: Goal, receivers: Partial<Receivers> = {}): Goal | null {
@@ -101,7 +107,8 @@ class StandIns {
     const { isStuck, isLasting } = this.#receivers;
     const stuck = ({ id }: Member): number => Number(isStuck(id, partition));
     const overlap = ({ id }: Member): number => this.#spread.addedBy(id, group);
-    const work = ({ id }: Member): number => (this.#holds(id, partition) ? 0 : this.#planned[partition]?.includes(id) ? 1 : 2);
+    const work = ({ id }: Member): number =>
+      this.#holds(id, partition) ? 0 : this.#planned[partition]?.includes(id) ? 1 : 2;
     const load = ({ id, weight }: Member): number => this.#countsOf(id).load / weight;
     const compare = (a: Member, b: Member): number =>
       (isLasting ? stuck(a) - stuck(b) : 0) ||

@@ -13,7 +13,13 @@ import { ViewWriter } from '../../../node/moves/view-writer.ts';
 import { Random } from '../../../node/testing/world/random.ts';
 
 function viewOf(size, partitions, more = () => ({})) {
-  const members = Array.from({ length: size }, (_, at) => ({ id: `n${10 + at}`, url: `ws://n${at}:1`, weight: 1, zone: null, ...more(at) }));
+  const members = Array.from({ length: size }, (_, at) => ({
+    id: `n${10 + at}`,
+    url: `ws://n${at}:1`,
+    weight: 1,
+    zone: null,
+    ...more(at),
+  }));
   const view = { epoch: 1, cluster: 'test', partitions, replicationFactor: 3, members };
   return fullViewOf(withFirstList(view, firstListOf(view)));
 }
@@ -36,13 +42,30 @@ class Cluster {
   }
 
   #node(id) {
-    const node = { topology: new Topology(first, id), views: { version: 0, current: { view: first, version: 0 } }, news: [] };
+    const node = {
+      topology: new Topology(first, id),
+      views: { version: 0, current: { view: first, version: 0 } },
+      news: [],
+    };
     const commit = (body, _ms, done) => this.events.push(() => this.#commit(body, done));
     const entry = (key) => this.rows.get(key);
     node.writer = new ViewWriter({
       ...node,
-      ownCommits: { commit, write: (key, value, seen, done) => commit([[key, seen], [key, value]], 0, done) },
-      reads: { get: ([key], _ms, done, failed) => this.events.push(() => (this.#isLost ? failed() : done([entry(key)]))) },
+      ownCommits: {
+        commit,
+        write: (key, value, seen, done) =>
+          commit(
+            [
+              [key, seen],
+              [key, value],
+            ],
+            0,
+            done,
+          ),
+      },
+      reads: {
+        get: ([key], _ms, done, failed) => this.events.push(() => (this.#isLost ? failed() : done([entry(key)]))),
+      },
       notices: { follow: (_key, follower) => (node.follower = follower) },
       levels: { current: 5 },
       health: { isHealthy: () => true },
@@ -135,7 +158,11 @@ it.each([
 ])('most deciders of %s survive the loss of any two machines', (_name, view) => {
   const machines = new Map(view.members.map(({ id, machine = id }) => [id, machine]));
   const groups = decidersFor(view).map((partition) => groupsIn(view)[partition].map((id) => machines.get(id)));
-  for (const [one, other] of groups.flatMap(([a, b, c]) => [[a, b], [a, c], [b, c]])) {
+  for (const [one, other] of groups.flatMap(([a, b, c]) => [
+    [a, b],
+    [a, c],
+    [b, c],
+  ])) {
     const lost = groups.filter((group) => group.includes(one) && group.includes(other));
     expect(2 * lost.length).toBeLessThan(groups.length);
   }
