@@ -5,7 +5,7 @@
  * Time counts only while this node reaches a majority. So neither a wrong clock, nor a pause of this process, nor an
  * outage of the whole network counts against another member.
  */
-import type { HealthFault } from '../../client/wire/messages/health.ts';
+import { isOutage, type HealthFault } from '../../client/wire/messages/health.ts';
 import type { FullMember } from '../../client/wire/placement/full-view.ts';
 import type { MemberHealth } from '../membership/health.ts';
 import type { Peers } from '../membership/peers.ts';
@@ -32,6 +32,8 @@ const graceMs = {
   stopping: 30_000,
   restarting: 600_000,
 } as const;
+/** However short the setting is, a few late answers on a jittery network evacuate nothing. */
+const delayedMsMin = 5_000;
 /** A member whose restarts have taken this much longer than it has run in between is in a loop, and gets no grace. */
 const restartDebtMsMax = 120_000;
 
@@ -126,9 +128,10 @@ export class Absences {
 
   /** The time until a member that stays unhealthy counts as lost; infinite if self-healing is off. */
   lostInMs(node: string): number {
-    const { replaceAfterMs } = this.#options;
+    const { health, replaceAfterMs } = this.#options;
     if (replaceAfterMs === 0) return Infinity;
-    return Math.ceil(Math.max(this.#excusedMs(node), replaceAfterMs - this.#historyOf(node).bad.lengthMs));
+    const waitMs = isOutage(health.observedFaultOf(node)) ? replaceAfterMs : Math.max(replaceAfterMs, delayedMsMin);
+    return Math.ceil(Math.max(this.#excusedMs(node), waitMs - this.#historyOf(node).bad.lengthMs));
   }
 
   /** For how long the member has been useless most of the time. */
