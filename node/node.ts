@@ -373,7 +373,7 @@ export class Node {
         const { admission, authorizer } = this.#part;
         const account = admission.open(identity?.name ?? null, session.channel.address, () => session.queuedAtPeer > 0);
         const nowMs = (): number => this.#nowMs();
-        const caller = authorizer.opened({ session: audited ?? session, handle, after, nowMs, admission, account }, identity);
+        const caller = authorizer.opened({ session: audited ?? session, level: session.peer.level, handle, after, nowMs, admission, account }, identity);
         session.requests = caller;
         this.#clients.opened(session, caller);
         this.#handover?.tell(session);

@@ -12,6 +12,7 @@ import type { DtpError } from '../wire/errors.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
 import { KeyAffinity } from '../wire/placement/key-affinity.ts';
 import { Gathered, Tag, type Gather, type Lead } from '../wire/messages/messages.ts';
+import { PairRoutes, type PairRoute } from '../wire/placement/pair-routes.ts';
 import type { Placement } from '../wire/placement/placement.ts';
 import type { Key } from '../wire/messages/transaction.ts';
 import type { View } from '../wire/placement/view.ts';
@@ -50,6 +51,7 @@ export class Router {
   readonly #timers: CallTimers;
   readonly #connections: Connections;
   readonly #routes = new Routes((node) => this.#connections.peers.get(node)?.session ?? null);
+  #pairRoutes: PairRoutes | null = null;
 
   /** Resolves when a member answers; rejects if none does in time, or all that answer refuse. */
   static open(settings: Settings, environment: Environment): Promise<Router> {
@@ -139,8 +141,15 @@ export class Router {
   }
 
   /** Of the same replicas the one that is to coordinate transactions, by the same rule. */
-  coordinatorFor(partition: number, avoid: Peer | null): Peer | null {
-    return this.#firstLive(this.#routes.quickestFirst('commit', this.coordinatorsOf(partition)), avoid);
+  coordinatorFor(partition: number, avoid: Peer | null, preferred?: readonly string[]): Peer | null {
+    return this.#firstLive(this.#routes.quickestFirst('commit', this.coordinatorsOf(partition), preferred), avoid);
+  }
+
+  /** Null unless the partitions lie in exactly two replica groups. */
+  pairRouteOf(partitions: readonly number[]): PairRoute | null {
+    if (partitions.length === 1 || this.view.members.length <= this.view.replicationFactor) return null;
+    if (this.#pairRoutes?.placement !== this.#placement) this.#pairRoutes = new PairRoutes(this.#placement);
+    return this.#pairRoutes.routeOf(partitions);
   }
 
   /** The node for which a write of this key waits. A later write would pass it by going to another node. */

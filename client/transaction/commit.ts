@@ -2,7 +2,8 @@
  * A commit under way, from an order to its outcome.
  *
  * It goes to the coordinator of its home partition, the first live node in an order that all partitions with the same replicas
- * share (placement/placement.ts): there transactions on the same keys meet and queue. Or to the one to
+ * share (placement/placement.ts): there transactions on the same keys meet and queue. If it writes in two groups, it goes to
+ * the coordinator of that pair (placement/pair-routes.ts). Or to the one to
  * which its keys are pinned since they contended with transactions that go elsewhere (placement/key-affinity.ts). Until it is sent, and whenever a node says
  * that nothing happened, it may simply be sent again. But when the session breaks under it, nobody here knows whether it
  * arrived: it may still be committed, so it must not be sent a second time. Then it is resolved: any other node is asked
@@ -23,7 +24,8 @@ import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
 import { addNames, fieldsOf, namesOf } from '../wire/messages/fields.ts';
 import { AbortReason, Gathered, Tag, type Aborted, type Failed, type Message } from '../wire/messages/messages.ts';
-import { formatTxnId, type TxnId, type Version } from '../wire/messages/transaction.ts';
+import { batchMemberKeysMax, formatTxnId, type TxnId, type Version } from '../wire/messages/transaction.ts';
+import type { PairRoute } from '../wire/placement/pair-routes.ts';
 import type { Session } from '../wire/transport/session.ts';
 import { resultsIn, type Results } from '../wire/messages/results.ts';
 
@@ -118,10 +120,11 @@ export class Commit implements Exchange {
   #route(avoid: Peer | null): void {
     this.#timer = null;
     const reservation = this.#reservation?.serves(this.#order) === true ? this.#reservation : null;
-    const home = this.#order.partitions[0] as number;
+    const pair = this.#pairRoute;
+    const home = pair?.partition ?? this.#order.partitions[0] as number;
     const orderKey = onlyKeyWritten(this.#order);
     const ofEarlierWrite = this.#failures === 0 && !this.#wasRedirected ? this.#router.peerWithWriteOf(orderKey) : null;
-    const peer = reservation?.peer ?? ofEarlierWrite ?? this.#advisedCoordinator ?? this.#router.coordinatorFor(home, avoid);
+    const peer = reservation?.peer ?? ofEarlierWrite ?? this.#advisedCoordinator ?? this.#router.coordinatorFor(home, avoid, pair?.coordinators);
     if (peer === null) {
       this.#obstacle = 'unreachable';
       return this.#later(() => this.#route(null));
@@ -148,6 +151,20 @@ export class Commit implements Exchange {
       if (!(error instanceof DtpError)) throw error;
       this.#committer.commitFails(error);
     }
+  }
+
+  /**
+   * Null for what cannot share a batch across groups. Also for what writes in one group only: such transactions meet at their
+   * home, and a key that all of them read must not draw them to its replicas.
+   */
+  get #pairRoute(): PairRoute | null {
+    const { partitions, reads, writes, operations, ranges, hold, joinedRunMs } = this.#order;
+    if (ranges.length > 0 || hold !== undefined || joinedRunMs !== undefined) return null;
+    if (Math.max(reads.length, writes.length) > 2 * batchMemberKeysMax) return null;
+    const route = this.#router.pairRouteOf(partitions);
+    if (route === null || this.#onlyReads) return null;
+    const changed = Array.from(keysOf({ reads: [], writes, operations, ranges, partitions }), this.#router.partitionOf);
+    return this.#router.pairRouteOf(changed);
   }
 
   /** Where others on the same keys meet, if it is known, or else all others. Not if that has failed once: nothing may fail for it. */
@@ -242,6 +259,12 @@ export class Commit implements Exchange {
     this.#obstacle = fieldsOf(answer).code === 'number-void' ? null : answer;
     this.#stage = 'routing';
     this.#txn = null;
+    const { resend: lease } = namesOf(answer);
+    if (typeof lease === 'number') {
+      // Another member has aborted its batch. Nothing is wrong with this transaction or its coordinator.
+      if (lease !== 0) this.#reservation = new Reservation(lease, peer, this.#order);
+      return this.#route(null);
+    }
     if (this.#isNearby && namesOf(answer)['redirected'] === true) {
       this.#wasRedirected = true;
       this.#obstacle = null;

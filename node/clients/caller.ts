@@ -50,6 +50,8 @@ export interface CallerOptions {
   readonly nowMs: () => number;
   readonly admission: Admission;
   readonly account: Account;
+  /** The feature level of the client's release. */
+  readonly level?: number;
   readonly meter?: RequestMeter;
   readonly traced?: TracedCommits;
   readonly mayRead?: (key: string) => boolean;
@@ -84,6 +86,10 @@ export class Caller {
 
   mayRead(key: string): boolean {
     return this.#options.mayRead?.(key) ?? true;
+  }
+
+  get level(): number {
+    return this.#options.level ?? 0;
   }
 
   mayRelease(key: string): boolean {

@@ -9,6 +9,8 @@ export interface Client {
   /** Absent for the node's own commits, which need no admission. */
   readonly account?: Account;
   readonly reads?: { releaseCapacity(request: number): void };
+  /** The feature level of its release. Absent for the node's own commits. */
+  readonly level?: number | undefined;
   readonly open: boolean;
   /** For keys that an answer includes although the request did not name them. */
   mayRead?(key: string): boolean;

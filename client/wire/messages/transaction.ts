@@ -60,3 +60,6 @@ export const operationStride = 5;
 export function formatTxnId(txn: TxnId): string {
   return `${txn.node}:${txn.incarnation}:${txn.number}`;
 }
+
+/** A transaction that reads or writes more keys shares no batch. */
+export const batchMemberKeysMax = 16;

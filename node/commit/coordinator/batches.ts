@@ -23,12 +23,14 @@
  * from the decision on. Its number is a new one, because the outcome under that number must be the decision itself, whichever member
  * has the highest number. Below feature level 3, nothing follows a set or delete on its key.
  *
+ * A batch may span two replica groups, if every member touches exactly those two. Its members follow nothing and keep their places in
+ * the key queue (docs/how-it-works.md, "Batches across groups").
+ *
  * Nothing waits where nothing is under way. The more often batches are aborted, the smaller they get, and the other way round.
  */
 import { EventKind } from '../../../client/wire/messages/events.ts';
 import { limits } from '../../../client/wire/limits.ts';
-import { AbortReason } from '../../../client/wire/messages/messages.ts';
-import { ABORT, type Body, type Key, type Value, type Version } from '../../../client/wire/messages/transaction.ts';
+import { ABORT, batchMemberKeysMax as keysMax, type Body, type Key, type Value, type Version } from '../../../client/wire/messages/transaction.ts';
 import { hasExpiry } from '../../../client/wire/values/expiry.ts';
 import type { Outbox } from '../../membership/outbox.ts';
 import type { Group, Topology } from '../../membership/topology.ts';
@@ -39,7 +41,8 @@ import type { TraceRecorder } from '../trace-recorder.ts';
 import type { HybridClock } from '../clock.ts';
 import type { Coordinator } from './coordinator.ts';
 import type { ReadEntry } from '../reads/quorum-reads.ts';
-import { moved, type Refusal, type CoordinationRequest } from './coordination.ts';
+import { PairBatchLimit, refusalOfMember } from './batch-aborts.ts';
+import { moved, type CoordinationRequest } from './coordination.ts';
 import type { Rounds } from './rounds.ts';
 import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
@@ -61,6 +64,8 @@ export interface BatchMember extends Omit<CoordinationRequest, 'timestamp'> {
   readonly isRecorded?: boolean;
   /** It releases a hold. Replicas let its batch write held keys, so that has only releases. */
   readonly isRelease?: boolean;
+  /** It shares no batch that spans two groups. */
+  readonly isAloneAcrossGroups?: boolean;
 }
 
 export interface BatchesOptions {
@@ -97,14 +102,12 @@ const releaseStreams = 256;
 const partsPerBatchDefault = 64;
 /** About what one frame holds. */
 const bytesMax = limits.frameBytesTarget;
-/** Those of more keys travel alone. */
-const keysMax = 16;
 /** Keys read and written by the members of one batch, so that with one more member it is still a body that nodes take (`bodyFaultOf`). */
 const keysPerBatchMax = 2 * limits.transactionKeysMax - 2 * keysMax;
 
-/** Transactions that may share a batch: those of one protocol that touch one replica group and no other. */
+/** Transactions that may share a batch: those of one protocol that touch the same replica group, or the same two, and no other. */
 interface BatchStream {
-  readonly group: Group;
+  readonly groups: readonly Group[];
   /** It has not been sent yet, and takes members in. */
   open: Batch;
   /** Those that are under way. */
@@ -138,6 +141,9 @@ export class Batches {
   readonly #options: BatchesOptions;
   readonly #ordering: Ordering | undefined;
   readonly #streams = new Map<Group, Map<number, BatchStream>>();
+  /** Only those with members, because there may be thousands of pairs. Each is under one order of its groups. */
+  readonly #pairStreams = new WeakMap<Group, Map<Group, BatchStream>>();
+  readonly #pairLimit = new PairBatchLimit();
   readonly counters = { batches: 0, batched: 0, abortedTogether: 0 };
 
   constructor(options: BatchesOptions, ordering?: Ordering) {
@@ -145,11 +151,11 @@ export class Batches {
     this.#ordering = ordering;
   }
 
-  /** The smallest limit of any replica group. */
+  /** The smallest limit of any replica group or pair of groups. */
   get tuning(): TunedValue {
     const sizes = [...this.#streams.values()].flatMap((streams) => [...streams.values()].map(({ membersMax }) => membersMax));
     const max = this.#partsMax;
-    return { name: 'batch-size', value: Math.min(max, ...sizes), min: 1, max, observed: this.counters.abortedTogether };
+    return { name: 'batch-size', value: Math.min(max, this.#pairLimit.value, ...sizes), min: 1, max, observed: this.counters.abortedTogether };
   }
 
   /**
@@ -159,14 +165,12 @@ export class Batches {
    * `isFollowed`: others may follow it until it departs. Returns whether they still may: false too if it has departed at once.
    */
   add(member: BatchMember, isFollowed = false): boolean {
-    const group = this.#soleGroup(member.body.partitions);
     this.#options.rounds?.count(member.bytes.length);
-    if (group === null || this.#staysAlone(member, group)) {
+    const stream = this.#streamFor(member, isFollowed);
+    if (stream === null) {
       this.#send([member], null, null);
       return false;
     }
-    const kind = member.protocolNumber + (member.isRelease === true ? releaseStreams : 0);
-    const stream = this.#streamOf(group, member.isRecorded === true ? ~kind : kind);
     const { open } = stream;
     const { readKeys, readVersions } = member.body;
     // Two versions of one key were read, by two members or by a client that names it twice: one is not current, and a check of the other
@@ -193,12 +197,19 @@ export class Batches {
     return true;
   }
 
-  #staysAlone({ isAlone, body: { readKeys, writeKeys, ranges, dueMs } }: BatchMember, group: Group): boolean {
+  /** Null if it travels alone. */
+  #streamFor(member: BatchMember, isFollowed: boolean): BatchStream | null {
     const { rounds, topology } = this.#options;
-    if (isAlone === true || Math.max(readKeys.length, writeKeys.length) > keysMax) return true;
-    if (ranges.length > 0 || dueMs > 0) return true;
+    const { readKeys, writeKeys, partitions, ranges, dueMs } = member.body;
+    if (member.isAlone === true || Math.max(readKeys.length, writeKeys.length) > keysMax) return null;
+    if (ranges.length > 0 || dueMs > 0) return null;
+    const [group, other, third] = topology.groupsOf(partitions);
+    if (group === undefined || third !== undefined) return null;
+    if (other !== undefined) return !isFollowed && mayShareAcrossGroups(member) ? this.#streamOfPair(group, other) : null;
     // What it has read could not be checked here. As a part of its own it has company too, and if it is stale it takes nobody along.
-    return rounds !== undefined && readKeys.length > 0 && !group.members.includes(topology.self);
+    if (rounds !== undefined && readKeys.length > 0 && !group.members.includes(topology.self)) return null;
+    const kind = member.protocolNumber + (member.isRelease === true ? releaseStreams : 0);
+    return this.#streamOf(group, member.isRecorded === true ? ~kind : kind);
   }
 
   /** When the next round leaves, or this turn ends. */
@@ -215,7 +226,7 @@ export class Batches {
     else rounds.join(action);
   }
 
-  /** May what reads and writes no more than these keys travel with others? */
+  /** May what reads and writes no more than these keys follow others in a batch? */
   takes(keys: readonly Key[]): boolean {
     return keys.length <= keysMax && this.#soleGroup(keys.map(this.#options.topology.partitionOf)) !== null;
   }
@@ -265,7 +276,9 @@ export class Batches {
     if (stream.open.members.length === 0) return;
     const excess = stream.departed.size - underWayMax;
     // A batch that is on a long link keeps no replica busy, so one more may leave for each millisecond of distance.
-    if (excess < 0 || excess < Math.round(this.#majorityDistanceMs(stream.group))) this.#depart(stream);
+    if (excess < 0 || excess < Math.round(Math.max(...stream.groups.map((group) => this.#majorityDistanceMs(group))))) {
+      this.#depart(stream);
+    }
   }
 
   #majorityDistanceMs({ members, majority }: Group): number {
@@ -287,10 +300,25 @@ export class Batches {
     }
     let stream = streams.get(protocol);
     if (stream === undefined) {
-      stream = { group, open: emptyBatch(), departed: new Set(), membersMax: this.#partsMax };
+      stream = { groups: [group], open: emptyBatch(), departed: new Set(), membersMax: this.#partsMax };
       streams.set(protocol, stream);
     }
     return stream;
+  }
+
+  #streamOfPair(group: Group, other: Group): BatchStream {
+    const streams = this.#pairStreams;
+    let stream = streams.get(group)?.get(other) ?? streams.get(other)?.get(group);
+    if (stream === undefined) {
+      stream = { groups: [group, other], open: emptyBatch(), departed: new Set(), membersMax: 1 };
+      streams.set(group, (streams.get(group) ?? new Map<Group, BatchStream>()).set(other, stream));
+    }
+    stream.membersMax = Math.min(this.#partsMax, this.#pairLimit.value);
+    return stream;
+  }
+
+  #dropIfIdle({ groups: [group, other], departed }: BatchStream): void {
+    if (other !== undefined && departed.size === 0) this.#pairStreams.get(group as Group)?.delete(other);
   }
 
   #depart(stream: BatchStream): void {
@@ -312,6 +340,7 @@ export class Batches {
       if (stream === null || batch === null || !stream.departed.delete(batch)) return;
       for (const action of batch.waiters) action();
       if (stream.open.members.length > 0) this.#inRound(() => this.#departIfFree(stream));
+      else this.#dropIfIdle(stream);
     };
     if (members.some(({ body, epoch = topology.epoch }) => topology.hasMoved(body.partitions, epoch))) {
       // Others may have followed that one.
@@ -325,13 +354,10 @@ export class Batches {
       number, protocolNumber, protocol, bytes, body, deadlineAtMs, timestamp: clock.next(),
       onOutcome: (decision, refusal) => {
         ended?.(true);
-        // A transaction alone says nothing about batches, unless they have shrunk to one: then its commit lets them grow again.
-        if (stream !== null && refusal.reason !== 'moved' && (members.length > 1 || (stream.membersMax === 1 && decision !== ABORT))) {
-          this.#learn(stream, decision === ABORT);
-        }
+        if (stream !== null && refusal.reason !== 'moved') this.#learn(stream, members.length, decision === ABORT);
         members.forEach((member, i) => {
           const outcome = outcomeOfMember(decision, isOrdered(body) ? i : 0);
-          member.onOutcome(outcome, decision === ABORT && members.length > 1 ? refusalOf(member, refusal) : refusal);
+          member.onOutcome(outcome, decision === ABORT && members.length > 1 ? refusalOfMember(member.body, refusal) : refusal);
         });
         over();
       },
@@ -355,9 +381,12 @@ export class Batches {
     return { ...member, bytes, body: parseBody(bytes, topology.partitionOf) };
   }
 
-  /** Additive increase, multiplicative decrease, as of a window of TCP. */
-  #learn(stream: BatchStream, isAborted: boolean): void {
-    if (isAborted) this.counters.abortedTogether++;
+  #learn(stream: BatchStream, members: number, isAborted: boolean): void {
+    if (isAborted && members > 1) this.counters.abortedTogether++;
+    if (stream.groups.length > 1) return this.#pairLimit.record(members, isAborted);
+    // A transaction alone says nothing about batches, unless they have shrunk to one: then its commit lets them grow again.
+    if (members === 1 && (stream.membersMax > 1 || isAborted)) return;
+    // Additive increase, multiplicative decrease, as of a window of TCP.
     stream.membersMax = isAborted ? Math.max(1, stream.membersMax >> 1) : Math.min(this.#partsMax, stream.membersMax + 1);
   }
 
@@ -386,6 +415,11 @@ export class Batches {
   }
 }
 
+/** A pair of groups has one stream, so its members have one protocol, and need neither a ledger record nor access to held keys. */
+function mayShareAcrossGroups(member: BatchMember): boolean {
+  return member.protocol.name === 'dtp' && member.isRecorded !== true && member.isRelease !== true && member.isAloneAcrossGroups !== true;
+}
+
 function orderedBodyOf(members: readonly BatchMember[], reads: Body[0], numbers: number[]): Body {
   const writes: Body[1] = [];
   const offsets: number[] = [];
@@ -407,10 +441,4 @@ function waitFor({ newValues, waiters }: Batch, key: Key, action: () => void): b
   if (!newValues.has(key)) return false;
   waiters.push(action);
   return true;
-}
-
-/** Why this one was aborted, given why the batch was: for its own sake, or because of another member. */
-function refusalOf({ body }: BatchMember, refusal: Refusal): Refusal {
-  const isOwn = refusal.key === null || body.readKeys.includes(refusal.key) || body.writeKeys.includes(refusal.key);
-  return isOwn ? refusal : { reason: AbortReason.conflict, key: null };
 }

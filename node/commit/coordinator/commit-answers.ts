@@ -1,5 +1,6 @@
 /** Sends a client the result of its commit: exactly one response, whatever happens afterwards. */
 import type { ErrorCode } from '../../../client/wire/errors.ts';
+import { addNames } from '../../../client/wire/messages/fields.ts';
 import { AbortReason, Tag, type Message } from '../../../client/wire/messages/messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
 import type { ReadFailure } from '../reads/quorum-reads.ts';
@@ -53,6 +54,13 @@ export class CommitAnswers {
   failed(commit: PendingCommit, code: ErrorCode, words: string): void {
     this.tell(commit, [Tag.failed, commit.request, code, words]);
     this.#options.leave(commit);
+  }
+
+  /** Clients of all releases answer `number-void` by sending the same commit under a new number, which counts no attempt. */
+  sendAgain(commit: PendingCommit, lease: number): void {
+    const answer: Message = [Tag.failed, commit.request, 'number-void', 'another transaction has aborted its batch'];
+    this.tell(commit, addNames(answer, { resend: lease }));
+    if (lease === 0) this.#options.leave(commit);
   }
 
   /** The commit timed out before it was prepared. If it waited for a blocked transaction, the error names that transaction. */

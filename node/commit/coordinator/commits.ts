@@ -21,6 +21,7 @@ import { localEntries } from '../reads/local-entries.ts';
 import { damageOfOnlyNode } from '../reads/lone-damage.ts';
 import { freshValues } from '../reads/answer-values.ts';
 import type { ReadEntry } from '../reads/quorum-reads.ts';
+import { causedByOthers } from './batch-aborts.ts';
 import { Batches, levelOfOrderedBatches } from './batches.ts';
 import { CommitValidation } from './commit-validation.ts';
 import { CommitAnswers } from './commit-answers.ts';
@@ -33,7 +34,7 @@ import { HeldCommits, isReleasing } from './held-commits.ts';
 import type { CommitLoad } from './single-coordinator.ts';
 import { KeyQueue, meet, placeFor } from './key-queue.ts';
 import { Numbers } from './numbers.ts';
-import { bodyBytesMax, isReadOnly, tooLargeToRecord, type CommitSteps, type PendingCommit } from './pending-commit.ts';
+import { bodyBytesMax, isAloneAcrossGroups, isReadOnly, tooLargeToRecord, type CommitSteps, type PendingCommit } from './pending-commit.ts';
 import { RangeReservations } from './range-reservations.ts';
 import { ReadOnlyCommits } from './read-only-commits.ts';
 import { RecentConflicts } from './recent-conflicts.ts';
@@ -396,9 +397,12 @@ export class Commits {
     for (const version of body.readVersions) clock.observeClaim(version);
     const isFollowed = this.#batches.add({
       number, epoch: commit.epoch, protocolNumber, protocol, bytes, body, isAlone, isRecorded, deadlineAtMs,
-      isRelease: isReleasing(commit),
+      isRelease: isReleasing(commit), isAloneAcrossGroups: isAloneAcrossGroups(commit),
       onOutcome: (decision, refusal) => {
         commit.ticket?.gate.finish(commit.ticket, decision === ABORT);
+        if (refusal === causedByOthers && commit.client.level !== undefined) {
+          return this.#answers.sendAgain(commit, this.#reservations.keepForResend(commit));
+        }
         if (decision === ABORT) {
           this.#recent?.forget(commit.place.keys);
           return this.#lost(commit, refusal);
@@ -441,7 +445,6 @@ export class Commits {
     const isContended = known === null && (reason === AbortReason.stale || reason === AbortReason.conflict);
     if (isContended && key !== null && this.#redirect(commit, key)) return;
     const abort = (): void => this.#answers.aborted(commit, reason, key, null);
-    // A conflict without a key may be that of another member of its batch.
     const isWorthIt = reason === AbortReason.stale || (reason === AbortReason.conflict && (key !== null || commit.wantTurn));
     const mayReserve = !commit.isFollowed;
     // Without a reservation too, a stale replica of ours has to catch up, or it would mislead whatever comes next in the same way.

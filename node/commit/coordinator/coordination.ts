@@ -13,6 +13,8 @@ export interface Refusal {
   readonly key: Key | null;
   /** The name of the transaction that holds the key. */
   readonly holder?: string | null;
+  /** Of a batch: another replica refused it for something other than this key. */
+  readonly isDisputed?: true;
 }
 
 /** A partition of it has another group than it was meant for: its client sends it again as it is. */
@@ -192,7 +194,12 @@ export function reopenVote({ id, members, votes, groups, tallies, unacknowledged
 export function noteRefusal(coordination: Coordination, vote: Vote, key: Key | null, holder: string | null): void {
   const reason = refusalReasons[vote] ?? AbortReason.superseded;
   const isInability = typeof reason === 'string' || (vote === Vote.superseded && coordination.request.body.dueMs > 0);
-  if (!isInability || coordination.refusal.reason === AbortReason.timeout) coordination.refusal = { reason, key, holder };
+  const earlier = coordination.refusal;
+  const isFirst = earlier.reason === AbortReason.timeout;
+  if (!isInability || isFirst) coordination.refusal = { reason, key, holder };
+  if (coordination.request.body.others.length > 0 && !isFirst && (earlier.isDisputed ?? earlier.key !== key)) {
+    coordination.refusal = { ...coordination.refusal, isDisputed: true };
+  }
 }
 
 export function mayNeedSpared({ spared, phase, isAnswerDue }: Coordination): boolean {

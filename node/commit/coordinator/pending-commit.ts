@@ -107,3 +107,11 @@ export interface CommitSteps {
 export function isReadOnly({ body, operations }: PendingCommit): boolean {
   return operations === null && body.writeKeys.length === 0;
 }
+
+/**
+ * A hold writes rows that its place in the key queue does not cover. The others must not risk an abort by another member: a joined
+ * transaction holds locks elsewhere, a reserved one has lost before, and the node's own commits are not sent again.
+ */
+export function isAloneAcrossGroups({ hold, joined, turns, client }: PendingCommit): boolean {
+  return hold !== undefined || joined !== null || turns > 0 || client.level === undefined;
+}

@@ -4,6 +4,7 @@ import { admittingBugs } from './bugs/admitting.ts';
 import { auditBugs } from './bugs/auditing.ts';
 import { backupBugs } from './bugs/backups.ts';
 import { batchBugs } from './bugs/batches.ts';
+import { pairBatchBugs } from './bugs/pair-batches.ts';
 import { cachingBugs } from './bugs/caching.ts';
 import { collectingBugs } from './bugs/collecting.ts';
 import { compactingBugs } from './bugs/compacting.ts';
@@ -42,7 +43,7 @@ import { votingBugs } from './bugs/voting.ts';
 
 export const catalogue: readonly PlantedBug[] = [
   ...admittingBugs, ...replacingBugs, ...savedReadBugs,
-  ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs,
+  ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs, ...pairBatchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...localReadBugs, ...keepingBugs, ...joiningBugs, ...holdingBugs,
   ...copyingBugs, ...compactingBugs, ...consistentReadBugs,

@@ -112,7 +112,7 @@ describe('transactions that come in one turn', () => {
     expect(bench.started[0]?.body.others).toEqual([]);
   });
 
-  it('are apart if they are of different protocols, touch different replicas or several groups, or are large', () => {
+  it('are apart if they are of different protocols, touch different groups, or are large', () => {
     const bench = new Bench(five);
     const [one, two] = [partitionWhere(five, (members) => members.includes('n1')), partitionWhere(five, (members) => !members.includes('n1'))];
     const [a, b, e, ...many] = keysIn(five, one, 20) as [Key, Key, Key, ...Key[]];
