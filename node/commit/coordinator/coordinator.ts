@@ -415,6 +415,11 @@ export class Coordinator {
 
   /** The outcome came from elsewhere. A coordinator need not be a replica, so it may hear it from its own recovery alone. */
   #learn(coordination: Coordination, decision: Decision): void {
+    const { phase, refusal, request } = coordination;
+    // The client of one member may have started that recovery, which must not cost the others an attempt.
+    if (phase === 'voting' && decision === ABORT && request.body.others.length > 0 && refusal.key === null) {
+      noteRefusal(coordination, Vote.superseded, null, null);
+    }
     if (coordination.phase !== 'decided' && decision !== UNDECIDED) this.#decide(coordination, decision);
   }
 

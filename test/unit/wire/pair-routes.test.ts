@@ -10,7 +10,9 @@ function chain(size: number) {
   const groups = Array.from({ length: 128 }, (_, p) => [0, 1, 2].map((i) => `n${((p + i) % size) + 1}`));
   const routes = new PairRoutes(new Placement({ ...view, replicas: listOf(view.members, groups) }));
   const pairs = [...Array(size).keys()].flatMap((a) => [...Array(a).keys()].map((b) => [a, b] as const));
-  const pairsByNode = view.members.map(({ id }) => pairs.filter((pair) => routes.routeOf(pair)?.coordinators[0] === id));
+  const pairsByNode = view.members.map(({ id }) =>
+    pairs.filter((pair) => routes.routeOf(pair)?.coordinators[0] === id),
+  );
   return { groups, routes, pairs, pairsByNode };
 }
 

@@ -36,7 +36,14 @@ export const roundBugs: readonly PlantedBug[] = [
     wrong:
       'A transaction that spans groups joins the batch of one group, which then also needs majorities of the ' +
       'others.',
-    patches: [{ module: batches, in: '#streamFor', find: '$topology.groupsOf($partitions)', replace: '$topology.groupsOf($partitions).slice(0, 1)' }],
+    patches: [
+      {
+        module: batches,
+        in: '#streamFor',
+        find: '$topology.groupsOf($partitions)',
+        replace: '$topology.groupsOf($partitions).slice(0, 1)',
+      },
+    ],
   },
   {
     name: 'common-record-read-as-one',

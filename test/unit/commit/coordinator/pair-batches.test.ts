@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { addNames, fieldsOf, namesOf } from '../../../../client/wire/messages/fields.ts';
 import { AbortReason, Tag, Vote, type Commit, type Failed } from '../../../../client/wire/messages/messages.ts';
+import { ABORT } from '../../../../client/wire/messages/transaction.ts';
 import { listOf } from '../../../../client/wire/placement/full-view.ts';
 import { parseBody, type ParsedBody } from '../../../../node/commit/body.ts';
 import { PairBatchLimit } from '../../../../node/commit/coordinator/batch-aborts.ts';
@@ -13,10 +14,20 @@ import { bodyOf } from '../bodies.ts';
 import { keysIn, viewOf, withMove } from '../topologies.ts';
 import { Bench } from './commits-bench.ts';
 
-const groups = [['n1', 'n2'], ['n2', 'n3'], ['n3', 'n1']];
+const groups = [
+  ['n1', 'n2'],
+  ['n2', 'n3'],
+  ['n3', 'n1'],
+];
 const plain = viewOf(3, 2);
 /** Partitions 0 and 3 have the first group, 1 and 4 the second, and 2 the third. */
-const view = { ...plain, replicas: listOf(plain.members, Array.from({ length: 16 }, (_, i) => groups[i % 3]!)) };
+const view = {
+  ...plain,
+  replicas: listOf(
+    plain.members,
+    Array.from({ length: 16 }, (_, i) => groups[i % 3]!),
+  ),
+};
 const placed = new Topology(view, 'n1');
 const keyOf = (partition: number, member: number) => keysIn(placed, partition, member).at(-1)!;
 
@@ -33,7 +44,11 @@ describe('a batch on two groups', () => {
     const deferred: (() => void)[] = [];
     const started: number[][] = [];
     const batches = new Batches({
-      topology, incarnation: 1, clock: { next: () => 1 }, during: (work) => work(), defer: (action) => deferred.push(action),
+      topology,
+      incarnation: 1,
+      clock: { next: () => 1 },
+      during: (work) => work(),
+      defer: (action) => deferred.push(action),
       coordinator: { start: ({ number, body }) => started.push([...body.others, number]) },
     });
     let number = 0;
@@ -71,7 +86,8 @@ describe('a batch on two groups', () => {
   });
 
   it('takes no hold, and no commit of the node itself', () => {
-    const isAlone = (traits: object) => isAloneAcrossGroups({ joined: null, turns: 0, client: { level: 4 }, ...traits } as PendingCommit);
+    const isAlone = (traits: object) =>
+      isAloneAcrossGroups({ joined: null, turns: 0, client: { level: 4 }, ...traits } as PendingCommit);
     expect(isAlone({})).toBe(false);
     expect(isAlone({ hold: { step: 'take' } })).toBe(true);
     expect(isAlone({ client: {} })).toBe(true);
@@ -80,7 +96,11 @@ describe('a batch on two groups', () => {
   it('does not start after a partition of any member has moved', () => {
     const { topology, add, departures } = stage();
     const reasons: unknown[] = [];
-    for (const partitions of [[0, 1], [4, 3]]) add(partitions, { onOutcome: (_decision, { reason }) => reasons.push(reason) });
+    for (const partitions of [
+      [0, 1],
+      [4, 3],
+    ])
+      add(partitions, { onOutcome: (_decision, { reason }) => reasons.push(reason) });
     topology.adopt(withMove(view, 3, 'n3', 'n2'));
     expect(departures()).toEqual([]);
     expect(reasons).toEqual(['moved', 'moved']);
@@ -101,7 +121,18 @@ describe('the members of a batch on two groups', () => {
     const bench = new Bench(new Topology(view, 'n1'));
     const client = Object.assign(bench.client(), { level });
     const send = (request: number, member: number, { lease = 0, names = {} } = {}) => {
-      const commit: Commit = [Tag.commit, request, 5_000, client.nextNumber(), 7, 0, lease, true, transfer([0, 1], member), null];
+      const commit: Commit = [
+        Tag.commit,
+        request,
+        5_000,
+        client.nextNumber(),
+        7,
+        0,
+        lease,
+        true,
+        transfer([0, 1], member),
+        null,
+      ];
       bench.commits.onCommit(client, addNames(commit, names));
     };
     const prepared = () => {
@@ -118,14 +149,17 @@ describe('the members of a batch on two groups', () => {
       bench.run();
       bench.answerReads();
       const answers = client.take();
-      const resends = answers.filter((answer): answer is Failed => answer[0] === Tag.failed && answer[2] === 'number-void');
+      const resends = answers.filter(
+        (answer): answer is Failed => answer[0] === Tag.failed && answer[2] === 'number-void',
+      );
       return {
         resent: resends.map((answer) => fieldsOf(answer).request),
         leases: resends.map((answer) => namesOf(answer)['resend'] as number),
         aborted: answers.flatMap((answer) => (answer[0] === Tag.aborted ? [fieldsOf(answer)] : [])),
       };
     };
-    return { send, prepared, refuse };
+    const recover = () => bench.coordinator.onDecide([Tag.decide, 'n1', 1, batch![1]!, ABORT, null]);
+    return { send, prepared, refuse, recover };
   }
 
   it('keep their places in the key queue, also while they are sent again', () => {
@@ -154,6 +188,9 @@ describe('the members of a batch on two groups', () => {
 
   it('are sent again if an outcome query for one of them has stopped the batch', () => {
     expect(stage().refuse(Vote.superseded, null).resent).toEqual([1, 2]);
+    const overtaken = stage();
+    overtaken.recover();
+    expect(overtaken.refuse(Vote.superseded, null).resent).toEqual([1, 2]);
   });
 
   it('include no joined transaction', () => {
