@@ -271,9 +271,10 @@ room('bench/finished-jobs', '^bench/queues/finished-jobs[.]ts$', ...product);
 // Exact limits need links and disks without jitter, and nodes with default settings.
 room(
   'bench/simulated-sites',
-  '^bench/(networks/(simulated|layout)|overload/(simulated|traffic))[.]ts$',
+  '^bench/(networks/(simulated|layout)|overload/(simulated|traffic)|scale/simulated)[.]ts$',
   ...product,
   'simulator',
+  'sim',
   'order-entry',
 );
 // Instructions are counted in one thread, which constructs its nodes itself.
@@ -281,10 +282,12 @@ room('bench/counted', '^bench/instructions/(?!command)', ...product, 'simulator'
 // Events that need exact timing are measured in a simulated cluster, through the public testing API.
 room(
   'bench',
-  '^bench/(?!instructions/(?!command))(?!(queues/finished-jobs|networks/(simulated|layout)|overload/(simulated|traffic))[.]ts$)',
+  '^bench/(?!instructions/(?!command))' +
+    '(?!(queues/finished-jobs|networks/(simulated|layout)|overload/(simulated|traffic)|scale/simulated)[.]ts$)',
   'bench/simulated-sites',
   'bench/finished-jobs',
   'bench/counted',
+  'order-entry',
   'dashboard/site',
   'client/adapters',
   'client/participants',

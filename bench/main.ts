@@ -31,6 +31,7 @@ import { registerLists, registerWatches } from './ranges/command.ts';
 import { registerRelease } from './release/command.ts';
 import { registerReplay } from './replay/command.ts';
 import { registerRestarts } from './restarts/command.ts';
+import { registerScale } from './scale/command.ts';
 import { registerSecurity } from './security/command.ts';
 import { registerTimeline } from './timeline/command.ts';
 import { registerWorkflows } from './workflows/command.ts';
@@ -43,6 +44,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- compare old.json new.json
   npm run bench -- release --row put,put-1
   npm run bench -- growth --nodes 3,7
+  npm run bench -- scale --nodes 3,21 --operation put,transfer
   npm run bench -- healing --keys 100000
   npm run bench -- backup --keys 100000
   npm run bench -- bulk --keys 10000,200000
@@ -76,6 +78,7 @@ registerFigures(program);
 registerCompare(program);
 registerRelease(program);
 registerGrowth(program);
+registerScale(program);
 registerHealing(program);
 registerBackup(program);
 registerBulk(program);

@@ -53,14 +53,34 @@ function operationOf({ workload }: Setup, world: World): (db: Database) => Promi
   };
 }
 
-async function startNodes(world: World, ids: readonly string[]): Promise<void> {
+interface NodesSetup {
+  /** Sections of the configuration. */
+  readonly settings: Readonly<Record<string, unknown>>;
+  readonly segmentBytes: number;
+  readonly settleMs: number;
+}
+
+/** One site with quick disks. */
+export function newWorld(seed: string): World {
+  const latency = (ms: number) => ({ baseMs: ms, jitterMs: ms, tailChance: 0, tailMs: 0 });
+  return new World({
+    seed,
+    stepsMax: 1e9,
+    traceLength: 50,
+    turnsPerMacrotask: 100,
+    network: { latency: latency(0.1) },
+    disk: { flush: latency(0.5) },
+  });
+}
+
+export async function startNodes(world: World, ids: readonly string[], setup: NodesSetup): Promise<void> {
   const checked = checkConfig({
     cluster: 'overload',
-    partitions: 64,
+    ...setup.settings,
     nodes: ids.map((id) => ({ id, url: urlOf(id) })),
   });
   if (!('config' in checked)) throw new Error(JSON.stringify(checked.faults));
-  const store = { ...checked.config.store, journalSegmentBytes: 2 ** 18, headCacheEntries: 10_000 };
+  const store = { ...checked.config.store, journalSegmentBytes: setup.segmentBytes, headCacheEntries: 10_000 };
   world.onExit = ({ name }, { reason }) => {
     throw new Error(`${name} has ended: ${reason}`);
   };
@@ -69,22 +89,14 @@ async function startNodes(world: World, ids: readonly string[]): Promise<void> {
       new Node(runtime, { ...checked.config, store }, id).start((error) => error && runtime.fatal(error.message));
     });
   }
-  await world.runFor(3_000);
+  await world.runFor(setup.settleMs);
 }
 
 export async function inSimulation<T>(setup: Setup, measure: (subject: SimulatedSubject) => Promise<T>): Promise<T> {
   const { timeoutMs, clients } = setup;
-  const latency = (ms: number) => ({ baseMs: ms, jitterMs: ms, tailChance: 0, tailMs: 0 });
-  const world = new World({
-    seed: 'overload',
-    stepsMax: 1e9,
-    traceLength: 50,
-    turnsPerMacrotask: 100,
-    network: { latency: latency(0.1) },
-    disk: { flush: latency(0.5) },
-  });
+  const world = newWorld('overload');
   const ids = nodeIds(setup.nodes);
-  await startNodes(world, ids);
+  await startNodes(world, ids, { settings: { partitions: 64 }, segmentBytes: 2 ** 18, settleMs: 3_000 });
   const floodClients: Database[] = [];
   for (let i = 0; i <= clients; i++) {
     const environment = world.addHost(`c${i}`, { usesPromises: true }).boot();

@@ -17,22 +17,26 @@ const handlingPrices: Readonly<Record<number, number>> = {
   [Tag.scan]: 30,
   [Tag.scanned]: 10,
   [Tag.listen]: 5,
-  [Tag.prepare]: prices.record,
-  [Tag.accept]: prices.record,
-  [Tag.recover]: prices.record,
-  [Tag.decide]: prices.record,
 };
+const journalledTags: readonly Tag[] = [Tag.prepare, Tag.accept, Tag.recover, Tag.decide];
 
 /** A coordinator's own replica gets no frame, so it pays for its writes as they leave for the usual two other replicas. */
 const senderShare = 0.5;
 
-export function priceOfFrame(frame: Uint8Array, direction: 'send' | 'receive'): number {
+export function priceOfFrame(frame: Uint8Array, direction: 'send' | 'receive', withJournal = true): number {
   let us = prices.frame + frame.length * prices.byte;
   for (const message of messagesIn(frame)) {
-    us += prices.message + keysWrittenBy(message) * prices.keyWritten * (direction === 'send' ? senderShare : 1);
+    us += prices.message + (withJournal ? estimatedJournalPrice(message, direction) : 0);
     if (direction === 'receive') us += handlingPrices[message[0]] ?? 0;
   }
   return us;
+}
+
+/** It assumes that the receiver stores all keys, which overstates the cost of a transaction across groups. */
+function estimatedJournalPrice(message: Message, direction: 'send' | 'receive'): number {
+  const keysUs = keysWrittenBy(message) * prices.keyWritten;
+  if (direction === 'send') return keysUs * senderShare;
+  return keysUs + (journalledTags.includes(message[0]) ? prices.record : 0);
 }
 
 function keysWrittenBy(message: Message): number {

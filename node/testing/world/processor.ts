@@ -10,6 +10,8 @@ import type { Event, Scheduler } from './scheduler.ts';
 type Phase = 'poll' | 'check';
 
 export class Processor {
+  /** False if an observer of the journal charges for its records and keys, in place of an estimate from the frames. */
+  estimatesJournal = true;
   readonly #scheduler: Scheduler;
   readonly #speed: Setting<number>;
   readonly #waiting: Record<Phase, Event[]> = { poll: [], check: [] };
@@ -49,7 +51,7 @@ export class Processor {
   }
 
   chargeFrame(frame: Uint8Array, direction: 'send' | 'receive'): void {
-    if (this.#speed.now < Infinity) this.charge(priceOfFrame(frame, direction));
+    if (this.#speed.now < Infinity) this.charge(priceOfFrame(frame, direction, this.estimatesJournal));
   }
 
   /** True if the event has to wait for a later phase. */
