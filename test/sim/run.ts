@@ -8,6 +8,7 @@ import { Chronicle } from './chronicle.ts';
 import { undisturbedMs, type Client } from '../../node/testing/client.ts';
 import { SimCluster, type MakeNode } from '../../node/testing/cluster.ts';
 import { differencesOnDisk, unfinishedChange, unhealed } from '../../node/testing/healing.ts';
+import { BatchesStayWhole } from '../../node/testing/monitor/rules/batches.ts';
 import { EndorsementsAreValid } from '../../node/testing/monitor/rules/endorsements.ts';
 import { unreplicated } from '../../node/testing/replication.ts';
 import { Nemesis } from './nemesis.ts';
@@ -58,6 +59,7 @@ export interface Report {
   /** How often each class of faults happened. */
   readonly injected: Readonly<Record<string, number>>;
   readonly endorsedCommits: number;
+  readonly batchesAcrossGroups: number;
   readonly virtualMs: number;
   /** Nodes that were given an empty disk, as theirs had changed. */
   readonly replaced: readonly string[];
@@ -157,6 +159,7 @@ class Run {
     const { seed, workload } = this.#plan;
     return {
       seed, workload, plan: this.#plan, failures: [...this.#cluster.failures, ...this.#failures], observations: this.#observations, operations: this.#operations, outcomes: this.#cluster.outcomes,
+      batchesAcrossGroups: this.#cluster.rules.find((rule) => rule instanceof BatchesStayWhole)?.acrossGroups.size ?? 0,
       endorsedCommits: this.#cluster.rules.find((rule) => rule instanceof EndorsementsAreValid)?.commits ?? 0,
       refilled: this.#cluster.refills.refilled,
       injected: this.#nemesis.injected, replaced: [...this.#cluster.replaced], virtualMs: this.#world.nowMs, healedMs: this.#healedMs, steps: this.#world.scheduler.steps, traceHash: this.#world.traceHash(),

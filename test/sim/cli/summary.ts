@@ -17,16 +17,17 @@ export interface Summary {
   readonly replaced: number;
   readonly refilled: number;
   readonly endorsedCommits: number;
+  readonly batchesAcrossGroups: number;
   readonly virtualMs: number;
   readonly healedMs: number | null;
 }
 
-export function summaryOf({ seed, workload, failures, plan, operations, outcomes, observations, injected, replaced, refilled, endorsedCommits, virtualMs, healedMs }: Report): Summary {
+export function summaryOf({ seed, workload, failures, plan, operations, outcomes, observations, injected, replaced, refilled, endorsedCommits, batchesAcrossGroups, virtualMs, healedMs }: Report): Summary {
   const all = Object.values(operations).reduce((sum, each) => sum + each, 0);
-  return { seed, workload, failures, plan: failures.length === 0 ? null : plan, operations: all, outcomes, observations, injected, replaced: replaced.length, refilled: refilled.length, endorsedCommits, virtualMs, healedMs };
+  return { seed, workload, failures, plan: failures.length === 0 ? null : plan, operations: all, outcomes, observations, injected, replaced: replaced.length, refilled: refilled.length, endorsedCommits, batchesAcrossGroups, virtualMs, healedMs };
 }
 
 /** Of a run that never reported. */
 export function lostSummary(seed: string, why: string): Summary {
-  return { seed, workload: 'unknown', failures: [why], plan: null, operations: 0, outcomes: { ok: 0, failed: 0, unknown: 0 }, observations: 0, injected: {}, replaced: 0, refilled: 0, endorsedCommits: 0, virtualMs: 0, healedMs: null };
+  return { seed, workload: 'unknown', failures: [why], plan: null, operations: 0, outcomes: { ok: 0, failed: 0, unknown: 0 }, observations: 0, injected: {}, replaced: 0, refilled: 0, endorsedCommits: 0, batchesAcrossGroups: 0, virtualMs: 0, healedMs: null };
 }

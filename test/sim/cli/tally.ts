@@ -20,6 +20,7 @@ export class Tally {
   #replaced = 0;
   #refilled = 0;
   readonly #endorsed = { commits: 0, runs: 0 };
+  readonly #acrossGroups = { batches: 0, runs: 0 };
   #slowest: { seed: string; healedMs: number } | null = null;
 
   /** `nowMs`: real time. */
@@ -29,7 +30,7 @@ export class Tally {
     this.#startedMs = nowMs();
   }
 
-  add({ seed, workload, failures, virtualMs, healedMs, operations, outcomes, observations, injected, replaced, refilled, endorsedCommits }: Summary): void {
+  add({ seed, workload, failures, virtualMs, healedMs, operations, outcomes, observations, injected, replaced, refilled, endorsedCommits, batchesAcrossGroups }: Summary): void {
     this.#runs++;
     if (failures.length > 0) this.#failed++;
     this.#virtualMs += virtualMs;
@@ -40,6 +41,8 @@ export class Tally {
     this.#refilled += refilled;
     this.#endorsed.commits += endorsedCommits;
     if (endorsedCommits > 0) this.#endorsed.runs++;
+    this.#acrossGroups.batches += batchesAcrossGroups;
+    if (batchesAcrossGroups > 0) this.#acrossGroups.runs++;
     this.#workloads.set(workload, (this.#workloads.get(workload) ?? 0) + 1);
     for (const [fault, times] of Object.entries(injected)) this.#injected.set(fault, (this.#injected.get(fault) ?? 0) + times);
     if (healedMs !== null && healedMs > (this.#slowest?.healedMs ?? 0)) this.#slowest = { seed, healedMs };
@@ -62,6 +65,7 @@ export class Tally {
       `${count(this.#runs, 'seed')} in ${seconds} s: ${this.#rates}`,
       `${count(this.#operations, 'operation')} (${this.#outcomes.ok} ok, ${this.#outcomes.failed} failed, ${this.#outcomes.unknown} unknown), ${count(this.#observations, 'observation')}${this.#slowest === null ? '' : `; slowest to heal: seed ${this.#slowest.seed}, ${(this.#slowest.healedMs / 1_000).toFixed(1)} s of virtual time`}`,
       `${count(this.#endorsed.commits, 'endorsed commit')} in ${count(this.#endorsed.runs, 'seed')}`,
+      `batches across groups: ${this.#acrossGroups.batches} in ${count(this.#acrossGroups.runs, 'seed')}`,
       `workloads: ${byCount(this.#workloads)}`,
       `faults: ${byCount(this.#injected)}${this.#replaced + this.#refilled === 0 ? '' : `; after bit rot, ${count(this.#refilled, 'refill')} and ${count(this.#replaced, 'node')} replaced by the operator`}`,
       this.#failed === 0 ? 'no seed failed' : `${count(this.#failed, 'seed')} failed`,

@@ -37,6 +37,17 @@ export const batchMistakes = {
   },
   'part-not-retained': { protocol: 'dtp', says:
     "retains a batch's outcome only under the batch's own transaction ID", spoils: retainNoParts },
+  'member-asks-its-home': {
+    protocol: 'dtp', says: "trusts a member's own home group to remember the outcome of a batch on two groups",
+    patches: ({ recovery }) => {
+      const start = recovery.start.bind(recovery);
+      recovery.start = (request, ...rest) => start({ ...request, protocolNumber: 0 }, ...rest);
+    },
+  },
+  'batch-recovered-at-another-home': {
+    protocol: 'dtp', says: 'redirects the recovery of a member to its batch, but names the other group as the home',
+    utters: (message) => (message[0] === Tag.batched ? message.with(7, message[7].toReversed()) as Message : message),
+  },
   'members-share-a-version': {
     protocol: 'dtp', says: 'sends the replicas an ordered batch without the offsets of its writes', utters: withoutOffsets,
   },

@@ -18,6 +18,7 @@ describe('every order holds:', () => {
     [run('two/alone', { protocols: ['3pc'], crashes: 1 }), 500, ['aborted', 'committed', 'undecided']],
     [run('two/update', { protocols: ['3pc', '2pc'] }), 1_000, bothEnd],
     [run('two/update', { protocols: ['2pc'] }), 1_000, bothEnd],
+    [run('apart/trio', { asks: 1, marks: 1 }), 1_000, ['aborted', 'committed']],
     [run('chain/wide'), 500, ['aborted, aborted', 'aborted, committed', 'committed, committed']],
     [run('two/alone', { asks: 1 }), 1_000, ['aborted', 'committed']],
     [run('one/update', { crashes: 1, marks: 1 }), 800, [...bothEnd, 'committed, undecided', 'undecided, committed']],

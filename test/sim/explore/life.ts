@@ -25,11 +25,11 @@ import {
 } from '../../../node/commit/coordinator/coordination.ts';
 import type { CoordinatorOptions } from '../../../node/commit/coordinator/coordinator.ts';
 import { VoteGate } from '../../../node/membership/vote-gate.ts';
-import { diskOf, epochs, movingPartition } from './change.ts';
+import { diskOf, epochs } from './change.ts';
 import { log, MemoryStore } from './journal.ts';
 import { Lister } from './lister.ts';
 import type { Mistake } from './mistake.ts';
-import { Mover, restoreViews, type Enclosure } from './mover.ts';
+import { Mover, ownPartitions, restoreViews, type Enclosure } from './mover.ts';
 import { partitions, type Bodies, type Plan, type Scope } from './scope.ts';
 
 /** A message as it arrives. */
@@ -93,7 +93,7 @@ function pathsOf({ partner }: Scope): NonNullable<CoordinatorOptions['paths']> {
 
 /** A ledger with its store, clock and view, as a restart makes them of a journal. */
 export function restore(
-  { nodes, topologies, change, list }: Scope, self: string, journal: readonly JournalRecord[], nowMs: () => number,
+  { nodes, topologies, change, list, keys }: Scope, self: string, journal: readonly JournalRecord[], nowMs: () => number,
   mistake: Mistake | null, hearing: () => Message | null = () => null,
 ) {
   const topology = change === null ? topologies[nodes.indexOf(self)] as Topology : new Topology(change.before, self);
@@ -108,7 +108,7 @@ export function restore(
   mistake?.spoils?.(ledger, hearing, topology);
   for (const record of journal) if (record[0] !== Kind.view) ledger.replay(record);
   store.ownIdentity.current.rebornAt = ledger.histories.latestOf(self)?.rebornAt ?? 0;
-  if (store.ownIdentity.current.rebornAt > 0) store.syncState.markOutOfSync([movingPartition], 'the disk was lost');
+  if (store.ownIdentity.current.rebornAt > 0) store.syncState.markOutOfSync(ownPartitions(topology, keys), 'the disk was lost');
   return { topology, views, store, ledger, clock };
 }
 
@@ -163,7 +163,7 @@ export class Life {
       },
     };
     const gate = new VoteGate(topology.self, ledger.histories.identities);
-    this.core = new CommitCore({ ...shared, gate, paths: pathsOf(scope), levels: { current: scope.epoch === epochs.after ? 5 : 4 } });
+    this.core = new CommitCore({ ...shared, gate, paths: pathsOf(scope), levels: { current: scope.epoch === epochs.after || (scope.losesDisk && topology.currentGroups.length > 1) ? 5 : 4 } });
     mistake?.patches?.(this.core);
     this.lister = store.source && new Lister({ ...shared, scope, mistake, source: store.source });
     const nextNumber = (): number => (scope.losesDisk ? Math.max(-1, ...this.begun) + 2 : 0);
@@ -290,6 +290,9 @@ export class Life {
 
   /** As the coordinator is told to. States must not depend on where the bytes lie. */
   #depart(start: CoordinationRequest): void {
+    const { plans, batches } = this.#happening.scope;
+    const planned = batches[plans[start.number - 1]!.batch]!;
+    if (start.body.others.length + 1 !== planned.length) throw new Error('the coordinator has not formed the batch of the scope');
     if (start.body.others.length === 0) return this.core.coordinator.start(start);
     const bytes = this.#happening.bodies.same(start.bytes);
     this.core.coordinator.start({ ...start, bytes, body: this.ledger.parse(bytes) });

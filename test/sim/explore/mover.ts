@@ -64,6 +64,11 @@ export function restoreViews({ records: [stored] }: Change, topology: Topology, 
   return views;
 }
 
+/** What a node loses with its disk. */
+export function ownPartitions(topology: Topology, keys: readonly Key[]): number[] {
+  return [...new Set(keys.map(topology.partitionOf))].filter((partition) => topology.isMine(partition));
+}
+
 export class Mover {
   readonly resync: Resync;
   readonly answers: ResyncAnswers;
@@ -84,6 +89,8 @@ export class Mover {
    * were opened.
    */
   readonly #requests = new Map<string, number>();
+  /** After a loss, each partition resyncs at its own pace. By peer, the steps that were sent in this session. */
+  readonly #steps = new Map<string, Set<string>>();
 
   constructor(options: MoverOptions) {
     this.#options = options;
@@ -113,6 +120,10 @@ export class Mover {
           .sort()
           .join(),
       );
+    if (change === null && (message[0] === Tag.drained || message[0] === Tag.attest)) {
+      const steps = message[2].map((partition) => `${message[0]} ${partition}`);
+      this.#steps.set(to, new Set([...(this.#steps.get(to) ?? []), ...steps]));
+    }
     if (message[0] === Tag.drained) this.#answered.set(to, message[2].length === 0 ? 'waiting' : 'drained');
     if (message[0] !== Tag.vouch && message[0] !== Tag.attest) return this.#isIdle(message) || outbox.send(to, message);
     if (message[0] === Tag.vouch && this.#asked.has(to))
@@ -134,8 +145,7 @@ export class Mover {
 
   get standing(): Standing {
     const { topology, store, change } = this.#options;
-    if (store.ownIdentity.current.rebornAt > 0)
-      return store.syncState.isInSync(movingPartition) ? 'level' : 'outOfSync';
+    if (store.ownIdentity.current.rebornAt > 0) return this.#outOfSync.length === 0 ? 'level' : 'outOfSync';
     if (change === null) return 'unconcerned';
     const move = topology.unsettledMoveOf(movingPartition);
     if (move === undefined) return 'before';
@@ -146,12 +156,26 @@ export class Mover {
       : 'unconcerned';
   }
 
+  get #outOfSync(): number[] {
+    const { topology, keys, store } = this.#options;
+    return ownPartitions(topology, keys).filter((partition) => !store.syncState.isInSync(partition));
+  }
+
   describe(): string {
     const { store, keys, ledger, nextNumber } = this.#options;
     const asking = this.standing === 'level' ? [] : [...this.#asked, ...this.#evidence].sort();
     const answering = [this.#waiting.toSorted(), [...this.#answered].sort()];
     const horizons = [nextNumber(), ledger.histories.identities.storedMemoryHorizons().sort()];
-    return JSON.stringify([this.standing, asking, answering, horizons, keys.map((key) => store.newestOf(key))]);
+    const steps = [...this.#steps].flatMap(([peer, sent]) => [...sent].map((step) => `${peer} ${step}`)).sort();
+    return JSON.stringify([
+      this.standing,
+      this.#outOfSync,
+      steps,
+      asking,
+      answering,
+      horizons,
+      keys.map((key) => store.newestOf(key)),
+    ]);
   }
 
   adopt(): void {
@@ -184,6 +208,8 @@ export class Mover {
     if (message[0] === Tag.drained && message[2].length === 0 && !this.#evidence.has(from))
       this.#evidence.set(from, 'answered');
     if (message[0] === Tag.attested) this.#evidence.set(from, 'attested');
+    if (message[0] === Tag.attested && this.#options.change === null)
+      this.#evidence.set(`${from} ${JSON.stringify(message[2])}`, 'attested');
     return true;
   }
 
@@ -206,6 +232,7 @@ export class Mover {
     this.resync.peerDown(peer);
     this.answers.peerDown(peer);
     this.#asked.delete(peer);
+    this.#steps.delete(peer);
     this.#answered.delete(peer);
   }
 

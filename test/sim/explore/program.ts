@@ -44,6 +44,23 @@ const ofBatches: readonly Run[] = [
   run('overlap/convoy', { crashes: 1, recoveries: 1, delays: 1, promptDisk: true }),
 ];
 
+export const ofBatchesAcrossGroups: readonly Run[] = [
+  run('apart/trio', { crashes: 1, asks: 1, marks: 1 }),
+  run('apart/pairRival', { crashes: 1 }),
+  run('chain/pair', { asks: 1, promptDisk: true }),
+  run('chain/trio', { asks: 1, marks: 1, delays: 1, promptDisk: true }),
+  run('chain/pairRival', { recoveries: 1, delays: 1, promptDisk: true }),
+  run('overlap/trio', { crashes: 1, asks: 1, delays: 0, promptDisk: true }),
+  ...['pair', 'pairSwapped'].flatMap((conflict) => [
+    run(`vacate/${conflict}`, { asks: 1, marks: 1, promptDisk: true }),
+    run(`evacuate/${conflict}`, { asks: 1, delays: 0, promptDisk: true }),
+    run(`wiped/${conflict}`, { crashes: 1, asks: 1, delays: 0, promptDisk: true }),
+  ]),
+  run('receive/pairLate', { asks: 1, delays: 1, promptDisk: true }),
+  run('receive/pairStalled', { crashes: 1 }),
+  run('evacuate/pairStalled', { crashes: 1, asks: 1, delays: 0, promptDisk: true }),
+];
+
 const ofRounds: readonly Run[] = [
   run('two/round', { crashes: 1, marks: 1 }),
   run('two/round', { breaks: 1, asks: 1 }),
@@ -159,7 +176,7 @@ const ofPairs: readonly Run[] = [
 ];
 
 /** Bounds as wide as a minute or so allows for each. */
-export const program: readonly Run[] = [...ofDtp, ...ofEndorsements, ...ofBatches, ...ofRounds, ...ofSiblings, ...ofPairs, ...ofMoves, ...ofLists];
+export const program: readonly Run[] = [...ofDtp, ...ofEndorsements, ...ofBatches, ...ofBatchesAcrossGroups, ...ofRounds, ...ofSiblings, ...ofPairs, ...ofMoves, ...ofLists];
 
 /** For each mistake a search that soon comes to it. */
 export const shows: Readonly<Record<MistakeName, Run>> = {
@@ -192,6 +209,8 @@ export const shows: Readonly<Record<MistakeName, Run>> = {
   'part-recovered-alone': run('two/batch', { asks: 1 }),
   'votes-past-promised-part': run('three/batch', { asks: 1, delays: 2, promptDisk: true }),
   'part-not-retained': run('two/batch', { asks: 1, marks: 1 }),
+  'member-asks-its-home': run('apart/trio', { recoveries: 1, marks: 1 }),
+  'batch-recovered-at-another-home': run('apart/trio', { asks: 1, marks: 1, breaks: 1 }),
   'members-share-a-version': run('two/ordered'),
   'offset-not-told': run('two/ordered', { asks: 1 }),
   'offset-not-retained': run('two/ordered', { asks: 1, marks: 1 }),

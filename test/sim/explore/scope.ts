@@ -107,6 +107,11 @@ export const layouts: Readonly<Record<string, Layout>> = {
   remote: { says: 'one replica, the second coordinator elsewhere', nodes: 2, replicationFactor: 1, x: ['n1'], y: ['n1'], coordinators: [0, 1] },
   chain: { says: 'two groups of two that share a node', nodes: 3, replicationFactor: 2, x: ['n1', 'n2'], y: ['n2', 'n3'], coordinators: [0, 2] },
   overlap: { says: 'two groups of three that share two nodes', nodes: 4, replicationFactor: 3, x: ['n1', 'n2', 'n3'], y: ['n2', 'n3', 'n4'], coordinators: [0, 3] },
+  apart: { says: 'two groups of one node each', nodes: 2, replicationFactor: 1, x: ['n1'], y: ['n2'], coordinators: [0, 1] },
+  wiped: {
+    says: 'two groups of three that share two nodes, in which a crash destroys the disk', nodes: 4, replicationFactor: 3,
+    x: ['n1', 'n2', 'n3'], y: ['n2', 'n3', 'n4'], coordinators: [0, 3], losesDisk: true,
+  },
   pass: moving('the only replica of x is replaced', [1], [2]),
   double: moving('x gets a second replica', [1], [1, 2]),
   halve: moving('x has two replicas, and the coordinator is removed', [1, 2], [2]),
@@ -124,9 +129,11 @@ const writers = (...all: string[]): Conflict['transactions'] => all.map((writes)
 const orderedBatch = writers('x', 'x', '').map((transaction) => ({ ...transaction, batch: 0 }));
 const heldAgainst = (other: Conflict['transactions'][number], reads = ''): Conflict['transactions'] => (
   [{ reads, writes: 'z', hold: 'take' }, other, { reads: '', writes: 'zx', hold: 'release' }]);
+/** The home of the first, and of the batch, is the group of y. That of the second is the group of x. */
+const pairBatch = [{ reads: 'x', writes: 'yx', batch: 0 }, { reads: '', writes: 'zw', batch: 0 }];
 const listAndWrite = { reads: 'xy', writes: 'y' };
 
-/** By name: what the transactions do to the keys; z lies in the partition of x. */
+/** By name: what the transactions do to the keys; z lies in the partition of x, and v and w in that of y. */
 export const conflicts: Readonly<Record<string, Conflict>> = {
   alone: { says: 'one transaction that reads and writes both keys', transactions: [{ reads: 'xy', writes: 'xy' }] },
   update: { says: 'both read and write both keys', transactions: [{ reads: 'xy', writes: 'xy' }, { reads: 'xy', writes: 'yx' }] },
@@ -142,6 +149,15 @@ export const conflicts: Readonly<Record<string, Conflict>> = {
     transactions: [{ reads: '', writes: 'x', batch: 0 }, { reads: '', writes: 'y', batch: 1 }, { reads: '', writes: 'z', batch: 0 }] },
   company: { says: 'two in one batch, and a third that writes a key of one of them', transactions: [{ reads: '', writes: 'x', batch: 0 }, { reads: 'z', writes: 'z', batch: 0 }, { reads: '', writes: 'x', batch: 1 }] },
   convoy: { says: "two in one batch, and a third that reads what one writes, and writes the other's key and one more", transactions: [{ reads: 'x', writes: 'x', batch: 0 }, { reads: '', writes: 'z', batch: 0 }, { reads: 'x', writes: 'yz', batch: 1 }] },
+  pair: { says: 'two transactions on both groups in one batch, with different home groups', transactions: pairBatch },
+  pairSwapped: { says: 'the same in the other order, so that the home of the batch is the group of x', transactions: pairBatch.toReversed() },
+  pairRival: { says: 'such a batch, and a third that reads and writes a key of each member', transactions: [...pairBatch, { reads: 'y', writes: 'yz', batch: 1 }] },
+  pairLate: { says: 'such a batch, sent in the new view', isLate: true, transactions: pairBatch },
+  pairStalled: { says: 'the same while the resync is stalled', isLate: true, isStalled: true, transactions: pairBatch.toReversed() },
+  trio: {
+    says: 'three transactions in such a batch, of which the second has neither its number nor its home group',
+    transactions: [{ reads: 'x', writes: 'y', batch: 0 }, { reads: 'v', writes: 'z', batch: 0 }, { reads: 'x', writes: 'w', batch: 0 }],
+  },
   ordered: { says: 'two sets of one key in an ordered batch', isOrdered: true, transactions: orderedBatch },
   rival: {
     says: 'the same, and a third transaction that reads and writes that key', isOrdered: true,
@@ -189,9 +205,6 @@ export function scopeOf(name: string): Scope {
   const partner = partnerName === undefined ? null : partners.indexOf(partnerName);
   if (partner === -1) throw new RangeError(`${name}: the partner is ${partners.join(' or ')}`);
   const { losesDisk = false } = layout;
-  if (losesDisk && conflict.transactions.some(({ reads, writes }) => (reads + writes).includes('y'))) {
-    throw new RangeError(`${name}: a lost disk is explored with a conflict in one partition, such as race`);
-  }
   const list = conflict.listAt === undefined ? null : { asker: layout.nodes - 1, at: conflict.listAt };
   if (list !== null && layout.to !== undefined) throw new RangeError(`${name}: lists are explored where no partition moves`);
   const members = Array.from({ length: layout.nodes }, (_, i) => ({ id: `n${i + 1}`, url: `ws://127.0.0.1:${7_101 + i}`, weight: 1, zone: null }));
@@ -201,10 +214,12 @@ export function scopeOf(name: string): Scope {
   const isLate = change !== null && conflict.isLate === true;
   const topologies = nodes.map((node) => new Topology(change?.before ?? view, node));
   const topology = topologies[0] as Topology;
-  const x = findKey(topology, (partition) => (change === null && !losesDisk ? isKeptBy(topology, partition, layout.x) : partition === movingPartition));
+  const x = findKey(topology, (partition) => (change === null ? isKeptBy(topology, partition, layout.x) : partition === movingPartition));
   const y = findKey(topology, (partition) => isKeptBy(topology, partition, layout.y) && partition !== topology.partitionOf(x));
   const z = findKey(topology, (partition, key) => partition === topology.partitionOf(x) && key !== x);
-  const keyOf = (letter: string): Key => (letter === 'x' ? x : letter === 'y' ? y : z);
+  const w = findKey(topology, (partition, key) => partition === topology.partitionOf(y) && key !== y);
+  const v = findKey(topology, (partition, key) => partition === topology.partitionOf(y) && key !== y && key !== w);
+  const keyOf = (letter: string): Key => ({ v, w, x, y, z })[letter] as Key;
   const touched = new Set(conflict.transactions.flatMap(({ reads, writes }) => [...reads, ...writes]));
   const letters = [...touched].sort();
   const batchOf = conflict.transactions.map(({ batch }, i) => batch ?? i);

@@ -47,6 +47,20 @@ function look({ tags: [tag] }: Gathering, own: string, from: Promise<void> | nul
   };
 }
 
+/** Members on both tags can share a batch across groups. Their homes differ, and some read the hot key, so that they may abort it. */
+function span({ tags }: Gathering, own: string, place: number): Deed {
+  const keys = [own, `${hotKey(tags[1])} for ${own}`];
+  const writes = place % 3 === 2 ? keys.filter((_key, i) => i === place % 2) : keys;
+  const reads = place % 4 === 3 ? [...keys, hotKey(tags[1])] : keys;
+  return {
+    reads, writes,
+    act: async (tx) => {
+      await tx.getMany(reads);
+      for (const key of writes) tx.set(key, place);
+    },
+  };
+}
+
 /** What a member may do. */
 const deeds: readonly ((gathering: Gathering, own: string, place: number) => Deed)[] = [
   (_gathering, own) => ({ reads: [], writes: [own], act: (tx) => tx.set(own, 1) }),
@@ -57,6 +71,8 @@ const deeds: readonly ((gathering: Gathering, own: string, place: number) => Dee
   (gathering, own) => look(gathering, own, null, null),
   (gathering, own) => look(gathering, own, null, gathering.end),
   (gathering, own) => look(gathering, own, gathering.half, gathering.end),
+  span,
+  span,
 ];
 
 /** What the client does each time: as many of them as that, some of which take so long. */

@@ -4,12 +4,13 @@
  * group has not voted for the batch, or the node that recovers the member learns of the batch.
  *
  * Whoever reports the commit of a member, to a node or to a client that queries it, reports that member's version.
+ * A batch spans at most two groups, and an ordered batch only one.
  */
 import { fieldsOf } from '../../../../client/wire/messages/fields.ts';
-import { Tag, Vote } from '../../../../client/wire/messages/messages.ts';
+import { Tag, Vote, type Prepare } from '../../../../client/wire/messages/messages.ts';
 import { ABORT, formatTxnId, type Decision } from '../../../../client/wire/messages/transaction.ts';
 import { getOrAdd } from '../get-or-add.ts';
-import type { History } from '../history.ts';
+import { keysOf, type History } from '../history.ts';
 import type { Findings, Observed, Rule } from '../rule.ts';
 
 export class BatchesStayWhole implements Rule {
@@ -19,6 +20,8 @@ export class BatchesStayWhole implements Rule {
   readonly #acceptors = new Map<string, Set<string>>();
   /** The transaction that a client queries, by queried process, connection and request. */
   readonly #queries = new Map<string, string>();
+  /** The names of the batches that span two groups. */
+  readonly acrossGroups = new Set<string>();
 
   constructor(findings: Findings, history: History) {
     this.#findings = findings;
@@ -33,7 +36,9 @@ export class BatchesStayWhole implements Rule {
   }
 
   sent({ atMs, from, process, connection, message }: Observed): void {
-    if (message[0] === Tag.decide) {
+    if (message[0] === Tag.prepare) {
+      this.#findings.check(() => this.#checkGroups(from, message));
+    } else if (message[0] === Tag.decide) {
       this.#checkVersion(from, formatTxnId(fieldsOf(message)), fieldsOf(message).decision);
     } else if (message[0] === Tag.finished) {
       this.#checkVersion(from, formatTxnId(fieldsOf(message)), fieldsOf(message).outcome);
@@ -57,6 +62,20 @@ export class BatchesStayWhole implements Rule {
         }
       });
     }
+  }
+
+  #checkGroups(from: string, prepare: Prepare): void {
+    const { views, placement } = this.#history;
+    const batch = this.#history.transaction(fieldsOf(prepare));
+    if (batch.others.length === 0 || this.acrossGroups.has(batch.name)) return;
+    const groups = new Set(
+      keysOf(batch).map((key) => views.groupOf(placement.partitionOf(key), batch.epoch).toSorted().join()),
+    );
+    if (groups.size === 1) return;
+    this.acrossGroups.add(batch.name);
+    if (groups.size > 2) this.#findings.violation(`${from} prepares the batch ${batch.name} on ${groups.size} groups`);
+    if (batch.writeOffsets.length > 0)
+      this.#findings.violation(`${from} prepares the ordered batch ${batch.name} across groups`);
   }
 
   #checkVersion(from: string, name: string, reported: Decision): void {
