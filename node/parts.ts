@@ -337,7 +337,7 @@ function servantsOf(
     linkQueueMs: () => Math.max(0, ...topology.active.map(common.queueMs)), isSaturated: () => loadReport.isSaturated,
   });
   const loadReport = new LoadReport({
-    ...common, ...timing, admission, flushes: store.diskHealth.latency.journal,
+    ...common, ...timing, admission, flushes: store.diskHealth.latency.journal, pages: store.cold.pages,
     peerDelays: () => peers.delays.filter(({ id }) => common.health.isHealthy(id)),
   });
   common.health.inputs.isOverloaded = () => admission.isOverloaded;

@@ -18,7 +18,7 @@ import type { TunedValue } from '../wire/messages/tuning.ts';
 import type { Work } from '../wire/messages/work.ts';
 import type { NodeHistory } from './history-status.ts';
 import { InquiryCall, type Inquiry, type Member } from './inquiry.ts';
-import type { NodeLoad } from '../wire/messages/load.ts';
+import type { NodeLoad, TableStatus } from '../wire/messages/load.ts';
 
 /** A node's feature level, and what it knows of the other nodes' levels. */
 export interface NodeLevel {
@@ -44,6 +44,8 @@ export interface NodeStatus extends Member {
   readonly progress?: readonly Work[];
   /** Whether the node is overloaded, by what and by whom. Nodes before 0.5.0 do not report it. */
   readonly load?: NodeLoad;
+  /** How much the node waits for rows that are not in memory. Nodes before 0.5.0 do not report it. */
+  readonly table?: TableStatus;
   /** The values that the node adapts by itself. Nodes before 0.3.0 report none. */
   readonly tuning?: readonly TunedValue[];
   /** Present if the cluster uses logins. */

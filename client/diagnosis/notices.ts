@@ -172,6 +172,18 @@ const notices: readonly Notice[] = [
     manual: 'runbook.md#a-node-is-overloaded',
   },
   {
+    id: 'table-waits',
+    find: atEach(
+      ({ table }) =>
+        table !== undefined &&
+        table.waitShare > 0.5 &&
+        `waits for its table ${Math.round(100 * table.waitShare)}% of the time`,
+    ),
+    title: 'A node reads its table from the disk',
+    meaning: 'The rows in use are not in memory, so the disk limits the calls that need them.',
+    manual: 'deployment.md#data-larger-than-memory',
+  },
+  {
     id: 'node-stalls',
     find: atEach(
       ({ stalledShare = 0 }) =>

@@ -1,6 +1,7 @@
 /** Finds what limits an overloaded node, and who causes its load. What is admitted does not depend on it. */
 import type { Bottleneck, LoadSource, NodeLoad } from '../../client/wire/messages/load.ts';
 import type { Admission } from './admission.ts';
+import { TableWaits, type Pages } from './table-waits.ts';
 
 /** What heartbeats have recently shown of another node. */
 export interface PeerDelays {
@@ -19,6 +20,7 @@ export interface LoadReportOptions {
   readonly busyShare: () => number;
   readonly tickIntervalMs: number;
   readonly flushes: { readonly sumMs: number; readonly count: number };
+  readonly pages: Pages;
   readonly peerDelays: () => readonly PeerDelays[];
 }
 
@@ -34,6 +36,7 @@ const periodMs = 1_000;
 const lagFactor = 4;
 
 export class LoadReport {
+  readonly table: TableWaits;
   readonly #options: LoadReportOptions;
   #period: { atMs: number; ticks: number; flushMs: number; flushes: number };
   #lagMs = 0;
@@ -41,6 +44,7 @@ export class LoadReport {
 
   constructor(options: LoadReportOptions) {
     this.#options = options;
+    this.table = new TableWaits(options.pages);
     this.#period = { atMs: options.nowMs(), ticks: 0, flushMs: 0, flushes: 0 };
   }
 
@@ -67,6 +71,7 @@ export class LoadReport {
     const period = this.#period;
     period.ticks++;
     if (nowMs() - period.atMs < periodMs) return;
+    this.table.advance(nowMs() - period.atMs);
     this.#lagMs = Math.max(0, (nowMs() - period.atMs) / period.ticks - tickIntervalMs);
     if (flushes.count > period.flushes)
       this.#flushMs = (flushes.sumMs - period.flushMs) / (flushes.count - period.flushes);
@@ -83,7 +88,12 @@ export class LoadReport {
       { resource: 'disk', node: id, peer: null, ms: flushMs },
       { resource: 'link', node: topology.self, peer: id, ms: extraRoundTripMs - lagFactor * lagMs - processor.ms },
     ]);
-    const disk: Suspect = { resource: 'disk', node: topology.self, peer: null, ms: this.#flushMs - processor.ms };
+    const disk: Suspect = {
+      resource: 'disk',
+      node: topology.self,
+      peer: null,
+      ms: Math.max(this.#flushMs, this.table.delayMs) - processor.ms,
+    };
     const msMax = 3 * Math.max(admission.reads.window.delayMs, admission.writes.window.delayMs);
     return [disk, ...others].reduce(
       (worst, each) => (each.ms > worst.ms && each.ms <= msMax ? each : worst),

@@ -18,7 +18,7 @@ import type { Topology } from './topology.ts';
 export interface MemberHealthOptions {
   readonly topology: Topology;
   readonly peers: Pick<Peers, 'sessions' | 'send' | 'distances' | 'contacts'>;
-  readonly store: Pick<Store, 'diskHealth' | 'probeDisk'>;
+  readonly store: Pick<Store, 'diskHealth' | 'probeDisk' | 'cold'>;
   readonly levels: { readonly current: number };
   readonly tickIntervalMs: number;
   readonly nowMs: () => number;
@@ -226,10 +226,15 @@ export class MemberHealth {
     const { isRejecting, journalMs, tableMs, lastFlushMs } = store.diskHealth.writes;
     const typicalMs = this.#typicalMs(({ delays }, id) => delays.get(id)?.[1] ?? 0);
     const limitMs = this.#lateAfterMs(topology.self, typicalMs);
-    if (isRejecting || journalMs > hangFactors.journal * limitMs || tableMs > hangFactors.table * limitMs)
+    const { readMs } = store.cold.pages.loader;
+    if (
+      isRejecting ||
+      journalMs > hangFactors.journal * limitMs ||
+      Math.max(tableMs, readMs) > hangFactors.table * limitMs
+    )
       return 'failed-disk';
     if (this.inputs.isResyncStalled()) return 'stalled-resync';
-    if (Math.max(journalMs, lastFlushMs) > limitMs) return 'slow-disk';
+    if (Math.max(journalMs, lastFlushMs, readMs) > limitMs) return 'slow-disk';
     return this.inputs.isLagging(topology.self) ? 'lagging' : null;
   }
 

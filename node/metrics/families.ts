@@ -39,9 +39,18 @@ const abortReasons: Record<AbortReason, string> = {
 export function familiesOf(sources: MetricSources, isReady: boolean): Family[] {
   return [
     gauge('dtp_node_ready', '1 if /readyz reports the node as ready.', Number(isReady)),
-    ...[ofNode, ofRequests, ofLoad, ofTransactions, ofMembers, ofHealing, ofReplicas, ofStorage, ofSafeguards].flatMap(
-      (part) => part(sources),
-    ),
+    ...[
+      ofNode,
+      ofRequests,
+      ofLoad,
+      ofTable,
+      ofTransactions,
+      ofMembers,
+      ofHealing,
+      ofReplicas,
+      ofStorage,
+      ofSafeguards,
+    ].flatMap((part) => part(sources)),
   ];
 }
 
@@ -125,6 +134,23 @@ function ofLoad({ loadReport }: MetricSources): Family[] {
       'dtp_load_largest_share',
       'The share of the load that comes from the busiest user and address.',
       sources[0]?.share ?? 0,
+    ),
+  ];
+}
+
+function ofTable({ loadReport }: MetricSources): Family[] {
+  const { waiting, waitedMs, diskReads, faults } = loadReport.table.status;
+  return [
+    gauge('dtp_table_waiting', 'Readers that wait for rows that are not in memory.', waiting),
+    counter(
+      'dtp_table_wait_seconds_total',
+      'Time in which at least one reader waited for the table.',
+      waitedMs / 1_000,
+    ),
+    counter(
+      'dtp_table_disk_reads_total',
+      'Disk reads for the table, by the thread that waited.',
+      by('thread', { pool: diskReads - faults, event_loop: faults }),
     ),
   ];
 }

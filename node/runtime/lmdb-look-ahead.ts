@@ -29,6 +29,7 @@ export function keysAhead(file: string, { key, bound, isReverse }: CursorPlace, 
   const step = isReverse ? -1 : 1;
   let bytesLeft = bytes;
   withPathTo(file, key, (path) => {
+    const bytesPerLeaf = bytesOfLeaf((path[0] as Level).page);
     for (const [height, { page, index }] of path.entries()) {
       for (let i = index + step; i >= 0 && i < countOf(page); i += step) {
         const next = height > 0 && isReverse ? justBefore(keyAt(page, i + 1)) : keyAt(page, i);
@@ -38,7 +39,7 @@ export function keysAhead(file: string, { key, bound, isReverse }: CursorPlace, 
         keys.push(next);
         // The keys below the next branch are not known yet.
         if (height > 1) return;
-        bytesLeft -= height === 0 ? page.readUInt32LE(nodeAt(page, i)) : page.length;
+        bytesLeft -= height === 0 ? page.readUInt32LE(nodeAt(page, i)) : bytesPerLeaf;
       }
     }
   });
@@ -56,6 +57,14 @@ export function readValueAhead(file: string, key: Buffer): void {
     const position = (numberAt(page, keyEnd(page, node)) + unreadPages) * page.length;
     if (length > 0) fs.readSync(descriptor, discarded, 0, length, position);
   });
+}
+
+/** With its large values. */
+function bytesOfLeaf(page: Buffer): number {
+  let bytes = page.length;
+  for (let i = 0; i < countOf(page); i++)
+    if (!isInline(page, nodeAt(page, i))) bytes += page.readUInt32LE(nodeAt(page, i));
+  return bytes;
 }
 
 function justBefore(key: Buffer): Buffer {

@@ -39,6 +39,7 @@ export function lmdbPageSource(current: () => Prefetching): PageSource {
   const faults = new PageFaults();
   return {
     jobsMax,
+    residentMs: 2_000,
     nowMs: clock.monotonicMs,
     nextTurn: (action) => void startTimer(action, 1),
     takeFaults: () => faults.takeOwn(),

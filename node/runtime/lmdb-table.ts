@@ -136,7 +136,7 @@ class Cursor implements Iterator<Entry> {
     const step = this.#step();
     const bytes = step.done === true ? 0 : step.value.key.length + step.value.value.length;
     this.#bytes += bytes;
-    if (this.#pages.afterRead(bytes) && step.done !== true) this.#faulted(step.value.key);
+    if (this.#pages.afterRead(bytes)) this.#faulted(step.done === true ? this.#heading.bound : step.value.key);
     return step;
   }
 

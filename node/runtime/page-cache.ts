@@ -7,7 +7,7 @@
  */
 import { PageLoader, type KeyLoader } from './page-loader.ts';
 
-/** Where a cursor stands, and the bound towards which it moves. */
+/** Where a cursor stands, and the bound towards which it moves. A cursor that has ended stands at its bound. */
 export interface CursorPlace {
   readonly key: Buffer;
   readonly bound: Buffer;
@@ -15,6 +15,8 @@ export interface CursorPlace {
 }
 
 export interface PageSource extends KeyLoader {
+  /** A row that was used within this time is taken to be in memory still. */
+  readonly residentMs: number;
   /** The page faults of the event loop since the last call. */
   takeFaults(): number;
   /** The keys whose lookups load about so many bytes ahead of a cursor. */
@@ -42,7 +44,7 @@ interface Attempt {
   readonly readsBefore: number;
   faults: number;
   cursorFaults: number;
-  skipped: number;
+  skipsLeft: number;
   miss: Miss | null;
 }
 
@@ -56,7 +58,8 @@ const readsPerFault = 128;
 /** Each disk read adds 1, and each key that was loaded needlessly takes a little away. */
 const coldness = { threshold: 4, max: 64, perNeedlessLoad: 1 / 32, lastsMs: 5_000 } as const;
 const aheadBytesMax = 1_024 * 1_024;
-const recentKeysMax = 65_536;
+const tableEnd = Buffer.of(0xff);
+const recentKeysMax = 32_768;
 /** One instance, because a stack trace costs more than a read. */
 const interruption = new Error('a read of the table was interrupted outside its attempt');
 
@@ -73,9 +76,11 @@ export class PageCache {
   #turnFaults = 0;
   #coldness = 0;
   #coldUntilMs = 0;
-  /** Hashes of the keys that were recently loaded or read while the table was cold, in two generations. */
-  #recent = new Set<number>();
-  #older = new Set<number>();
+  /** By the hash of a loaded key, when it was last used. There are two generations. */
+  #recent = new Map<number, number>();
+  #older = new Map<number, number>();
+  /** For how long the present reader has waited. Its own rows stay recent meanwhile, or it might never finish. */
+  #waitedMs = 0;
   readonly #ready: (() => void)[] = [];
   #isClosed = false;
 
@@ -101,7 +106,14 @@ export class PageCache {
   /** `read` may be interrupted at any read of the table, so it must not leave anything half changed. */
   attempt<T>(read: () => T, options?: AttemptOptions): T | Miss {
     const outer = this.#attempt;
-    const attempt: Attempt = { options, readsBefore: this.#reads, faults: 0, cursorFaults: 0, skipped: 0, miss: null };
+    const attempt: Attempt = {
+      options,
+      readsBefore: this.#reads,
+      faults: 0,
+      cursorFaults: 0,
+      skipsLeft: 0,
+      miss: null,
+    };
     this.#attempt = attempt;
     try {
       const result = read();
@@ -120,10 +132,7 @@ export class PageCache {
    */
   skip(error: unknown): void {
     const attempt = this.#attempt;
-    if (error !== interruption || attempt === null) throw error;
-    // A page may end long before its row limit, so the loads grow with the rows that it has really needed.
-    const skippedMax = attempt.options?.byKey === true ? Infinity : 16 + 4 * (this.#reads - attempt.readsBefore);
-    if (++attempt.skipped > skippedMax) throw error;
+    if (error !== interruption || attempt === null || attempt.skipsLeft-- <= 0) throw error;
   }
 
   /** For a row that was read a moment ago, which is therefore never interrupted. */
@@ -150,9 +159,15 @@ export class PageCache {
   /** Calls back later, when another attempt would get further; never after the table is closed. */
   load({ keys }: Miss, done: (diskReads: number) => void): void {
     if (this.#isClosed) return;
-    if (keys.length === 0 && this.#turnFaults > 0) return void this.#ready.push(() => done(0));
+    const sinceMs = this.#source.nowMs();
+    const retry = (diskReads: number): void => {
+      this.#waitedMs = this.#source.nowMs() - sinceMs;
+      done(diskReads);
+      this.#waitedMs = 0;
+    };
+    if (keys.length === 0 && this.#turnFaults > 0) return void this.#ready.push(() => retry(0));
     const resume = (diskReads: number): void => {
-      this.#ready.push(() => done(diskReads));
+      this.#ready.push(() => retry(diskReads));
       this.#resume();
     };
     if (keys.length === 0) this.#source.nextTurn(() => resume(0));
@@ -192,8 +207,12 @@ export class PageCache {
     const attempt = this.#attempt;
     if (attempt === null) return;
     if (++attempt.cursorFaults < this.#allowanceOf(attempt) && this.#turnFaults < faultsPerTurn) return;
-    const aheadBytes = Math.max(attempt.options?.aheadBytes ?? 0, pageBytes + 3 * bytes);
-    this.#interrupt(attempt, this.#source.keysAhead(place, Math.min(aheadBytesMax, aheadBytes)));
+    const planned = place.isReverse ? undefined : attempt.options?.aheadBytes;
+    if (planned === undefined && place.key === place.bound) return;
+    // A sequential reader goes on behind the bound with its next cursor.
+    const bound = planned === undefined ? place.bound : tableEnd;
+    const aheadBytes = Math.min(aheadBytesMax, Math.max(planned ?? 0, pageBytes + 3 * bytes));
+    this.#interrupt(attempt, this.#source.keysAhead({ key: place.key, bound, isReverse: place.isReverse }, aheadBytes));
   }
 
   #allowanceOf({ readsBefore }: Attempt): number {
@@ -201,7 +220,12 @@ export class PageCache {
   }
 
   #interrupt(attempt: Attempt, keys: readonly Buffer[]): never {
-    (attempt.miss ??= new Miss()).keys.push(...keys);
+    if (attempt.miss === null) {
+      attempt.miss = new Miss();
+      // A page may end long before its row limit, so the loads grow with the rows that it has really needed.
+      attempt.skipsLeft = attempt.options?.byKey === true ? Infinity : 16 + 3 * (this.#reads - attempt.readsBefore);
+    }
+    attempt.miss.keys.push(...keys);
     throw interruption;
   }
 
@@ -230,13 +254,15 @@ export class PageCache {
 
   #isRecent(key: Buffer): boolean {
     const hash = hashOf(key);
-    if (this.#older.delete(hash)) this.#remember(hash);
-    return this.#recent.has(hash);
+    const usedAtMs = this.#recent.get(hash) ?? this.#older.get(hash) ?? -Infinity;
+    const isRecent = this.#source.nowMs() - usedAtMs <= this.#source.residentMs + this.#waitedMs;
+    if (isRecent) this.#remember(hash);
+    return isRecent;
   }
 
   #remember(hash: number): void {
-    if (this.#recent.size >= recentKeysMax) [this.#older, this.#recent] = [this.#recent, new Set()];
-    this.#recent.add(hash);
+    if (this.#recent.size >= recentKeysMax) [this.#older, this.#recent] = [this.#recent, new Map()];
+    this.#recent.set(hash, this.#source.nowMs());
   }
 }
 
@@ -249,6 +275,7 @@ function hashOf(key: Buffer): number {
 
 const inMemory: PageSource = {
   jobsMax: 0,
+  residentMs: Infinity,
   takeFaults: () => 0,
   keysAhead: () => [],
   nowMs: () => 0,

@@ -10,9 +10,17 @@ export interface KeyLoader {
 interface Request {
   readonly keys: readonly Buffer[];
   readonly done: (diskReads: number) => void;
+  readonly queuedAtMs: number;
   started: number;
   loaded: number;
   diskReads: number;
+}
+
+interface Job {
+  readonly keys: Buffer[];
+  /** For each key. */
+  readonly requests: Request[];
+  readonly beganAtMs: number;
 }
 
 /** A new reader waits for one job. But each job also takes a turn of the event loop, which may be long. */
@@ -21,10 +29,13 @@ const keysPerJob = 16;
 export class PageLoader {
   diskReads = 0;
   waitingCount = 0;
+  /** How long recent readers have waited. */
+  delayMs = 0;
   readonly #source: KeyLoader;
   readonly #onLoaded: (keys: readonly Buffer[], diskReads: number) => void;
   #queue: Request[] = [];
-  #jobs = 0;
+  /** The oldest first. */
+  readonly #jobs = new Set<Job>();
   #busyMs = 0;
   #busySinceMs = 0;
 
@@ -38,9 +49,16 @@ export class PageLoader {
     return this.#busyMs + (this.waitingCount > 0 ? this.#source.nowMs() - this.#busySinceMs : 0);
   }
 
+  /** The time per key of the oldest running job. A queue does not lengthen it, so it shows the disk and not the load. */
+  get readMs(): number {
+    const [job] = this.#jobs;
+    return job === undefined ? 0 : (this.#source.nowMs() - job.beganAtMs) / job.keys.length;
+  }
+
   load(keys: readonly Buffer[], done: (diskReads: number) => void): void {
-    if (this.waitingCount++ === 0) this.#busySinceMs = this.#source.nowMs();
-    this.#queue.push({ keys, done, started: 0, loaded: 0, diskReads: 0 });
+    const queuedAtMs = this.#source.nowMs();
+    if (this.waitingCount++ === 0) this.#busySinceMs = queuedAtMs;
+    this.#queue.push({ keys, done, queuedAtMs, started: 0, loaded: 0, diskReads: 0 });
     this.#startJobs();
   }
 
@@ -49,7 +67,7 @@ export class PageLoader {
   }
 
   #startJobs(): void {
-    while (this.#jobs < this.#source.jobsMax && this.#queue.length > 0) {
+    while (this.#jobs.size < this.#source.jobsMax && this.#queue.length > 0) {
       const [keys, requests]: [Buffer[], Request[]] = [[], []];
       while (keys.length < keysPerJob && this.#queue.length > 0) {
         const request = this.#queue.shift() as Request;
@@ -57,13 +75,15 @@ export class PageLoader {
         requests.push(request);
         if (request.started < request.keys.length) this.#queue.push(request);
       }
-      this.#jobs++;
-      this.#source.load(keys, (diskReads) => this.#ended(keys, requests, diskReads));
+      const job = { keys, requests, beganAtMs: this.#source.nowMs() };
+      this.#jobs.add(job);
+      this.#source.load(keys, (diskReads) => this.#ended(job, diskReads));
     }
   }
 
-  #ended(keys: readonly Buffer[], requests: readonly Request[], diskReads: number): void {
-    this.#jobs--;
+  #ended(job: Job, diskReads: number): void {
+    const { keys, requests } = job;
+    this.#jobs.delete(job);
     this.diskReads += diskReads;
     this.#onLoaded(keys, diskReads);
     this.#startJobs();
@@ -71,6 +91,7 @@ export class PageLoader {
       request.diskReads += diskReads / keys.length;
       if (++request.loaded < request.keys.length) continue;
       if (--this.waitingCount === 0) this.#busyMs += this.#source.nowMs() - this.#busySinceMs;
+      this.delayMs += (this.#source.nowMs() - request.queuedAtMs - this.delayMs) / 8;
       request.done(request.diskReads);
     }
   }

@@ -53,7 +53,7 @@ export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
   readonly peers: Peers;
   readonly health: MemberHealth;
   readonly core: CommitCore;
-  readonly loadReport: Pick<LoadReport, 'status'>;
+  readonly loadReport: Pick<LoadReport, 'status' | 'table'>;
   readonly commits: Commits;
   readonly rounds: Rounds;
   readonly singleCoordinator: SingleCoordinatorMode;
@@ -157,6 +157,7 @@ export class Status {
       maintenance: this.#options.maintenance.status,
       transactions: this.#transactions,
       load: this.#options.loadReport.status,
+      table: this.#options.loadReport.table.status,
       progress: this.#progress,
       tuning: this.#tuning,
       /** Out-of-sync partitions, which this node does not serve until it has resynced them; null if there are none. */

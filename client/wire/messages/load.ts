@@ -1,4 +1,4 @@
-/** What a node reports about its load, in the field `load` of its status. */
+/** What a node reports about its load, in the fields `load` and `table` of its status. */
 
 export interface Bottleneck {
   readonly resource: 'processor' | 'disk' | 'link';
@@ -15,6 +15,19 @@ export interface LoadSource {
   readonly clients: number;
   /** Of the work that the node was recently asked for, from 0 to 1. */
   readonly share: number;
+}
+
+export interface TableStatus {
+  /** Recent reads have needed the disk. */
+  readonly isCold: boolean;
+  /** The readers that wait for rows now. */
+  readonly waiting: number;
+  /** The share of the last few seconds in which some reader waited, from 0 to 1. */
+  readonly waitShare: number;
+  /** These count from the node's start. `faults` are the disk reads for which its event loop waited. */
+  readonly waitedMs: number;
+  readonly diskReads: number;
+  readonly faults: number;
 }
 
 export interface NodeLoad {

@@ -178,7 +178,7 @@ export class CommitWaiting {
 
   /** A cold commit waits here, so that it does not delay the other members of its batch. */
   #waitForTable(commit: PendingCommit): boolean {
-    const operands = commit.operations === null && commit.hold === undefined ? undefined : commit.place.keys;
+    const operands = commit.operations === null ? undefined : commit.place.keys;
     if (!waitsForRows(this.#options, commit.body, 'vote', () => this.resume(commit, 'table'), operands)) return false;
     commit.waitsFor = 'table';
     return true;

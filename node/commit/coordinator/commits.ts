@@ -350,8 +350,8 @@ export class Commits {
     if (ranges.length === 0) return null;
     const allowance = newAllowance();
     for (const range of ranges) {
-      const key = changedKey(this.#options.store, range, range.at, allowance);
-      if (key) return key;
+      const key = this.#options.store.cold.read(() => changedKey(this.#options.store, range, range.at, allowance), null);
+      if (typeof key === 'string') return key;
     }
     return null;
   }

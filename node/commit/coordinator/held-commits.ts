@@ -148,7 +148,7 @@ export class HeldCommits {
   /** A deletion leaves no lasting trace, so a completion of discarded writes needs this to notice one. */
   #mayExist(key: Key, { body }: PendingCommit): boolean {
     const { topology, store } = this.#options;
-    if (topology.isMine(topology.partitionOf(key))) return (store.entry(key)?.value ?? null) !== null;
+    if (topology.isMine(topology.partitionOf(key))) return store.head(key)?.tombstone === false;
     return (body.readVersions[body.readKeys.indexOf(key)] ?? 0) > 0;
   }
 

@@ -28,7 +28,8 @@ export function changedReads(
   replica: Replica,
 ): RerunValues | null {
   if (!readPartitions.every((partition) => isServed(partition, replica))) return null;
-  const { versions } = replica.store;
+  const { versions, cold } = replica.store;
+  if (cold.waitsForHeads(readKeys, null)) return null;
   const keys = readKeys.filter(
     (key, i) => versions.newerThan(readPartitions[i] as number, key, readVersions[i] as Version) > 0,
   );
@@ -45,7 +46,7 @@ export function unchangedRanges({ ranges }: ParsedBody, lostAt: Key, replica: Re
   const isUnchanged = (range: ListedRange): boolean =>
     (hasAll || (range.end - range.first === 1 && isServed(range.first, replica))) &&
     !contains(range, lostAt, topology.partitionOf(lostAt)) &&
-    changedKey(store, range, range.at, allowance) === null;
+    store.cold.read(() => changedKey(store, range, range.at, allowance), null) === null;
   return ranges.flatMap((range, i) => (isUnchanged(range) ? [i] : []));
 }
 

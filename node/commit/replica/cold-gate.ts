@@ -45,6 +45,7 @@ interface Link {
 
 /** Flow control normally spares a slow replica long before this. Admission bounds a node's messages to itself. */
 export const heldBytesMax = 64 * 1_024 * 1_024;
+const uncheckedInstallsMax = 32;
 const bytesPerName = 256;
 
 export class ColdGate {
@@ -120,11 +121,11 @@ export class ColdGate {
   #waitsForRows(message: Message, retry: () => void): boolean {
     const { cold } = this.#options.store;
     const isVote = message[0] === Tag.prepare;
-    // A vote has cached the versions for its outcome.
-    const installs =
-      message[0] === Tag.decide && message[4] !== ABORT && (bodyOf(message) !== null || cold.pages.isCold);
-    const body = isVote || installs ? this.#bodyOf(message) : null;
-    return body !== null && waitsForRows(this.#options, body, isVote ? 'vote' : 'install', retry);
+    const body = isVote || (message[0] === Tag.decide && message[4] !== ABORT) ? this.#bodyOf(message) : null;
+    if (body === null) return false;
+    // A vote has cached the versions for its outcome, unless the cache was too small.
+    const isCached = bodyOf(message) === null && body.writeKeys.length <= uncheckedInstallsMax && !cold.pages.isCold;
+    return !isCached && waitsForRows(this.#options, body, isVote ? 'vote' : 'install', retry);
   }
 }
 

@@ -30,6 +30,7 @@ import { protocols } from '../protocols/registry.ts';
 /** What a participant does with its store. */
 export type ParticipantStore = Pick<Store, 'full' | 'whenNotFull' | 'whenDurable' | 'alongWithNext'> & {
   readonly admission: Pick<Store['admission'], 'refusal' | 'whenAccepting'>;
+  readonly cold?: Store['cold'];
 };
 
 export interface ParticipantOptions {
@@ -324,6 +325,8 @@ export class Participant {
   /** Takes the place of the messages `vote`, `decide` and `decided`, and journals the same outcome. Returns false if they are needed. */
   #commitAlone([, node, incarnation, number, , timestamp]: VoteMessage): boolean {
     const coordinator = this.#coordinator;
+    // An outcome that comes as a message can wait for its rows (cold-gate.ts).
+    if (this.#store.cold?.pages.isCold === true) return false;
     if (coordinator?.decideAlone({ node, incarnation, number }, timestamp) !== true) return false;
     this.#ledger.enter([Kind.outcome, node, incarnation, number, timestamp, null]);
     this.#trace?.note(EventKind.applied, node, incarnation, number, 0, null, 0, timestamp);

@@ -79,7 +79,7 @@ export function drawSites(random: Random, nodes: readonly string[]): Pick<Condit
 /** Gives most clusters tables that are larger than memory. */
 export function withColdTables(conditions: Conditions, random: Random): Conditions {
   if (!random.chance(0.6)) return conditions;
-  const coldTable = { load: random.pick(flushes), residentMs: random.pick([300, 1_000, 5_000]) };
+  const coldTable = { load: random.pick(flushes), residentMs: random.pick([300, 1_000, 5_000]), thrashes: random.chance(0.6) };
   return { ...conditions, disk: { ...conditions.disk, coldTable } };
 }
 

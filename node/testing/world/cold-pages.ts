@@ -36,6 +36,10 @@ export class ColdPages implements PageSource {
       throw new Error(`a node took more than ${faultsPerTurnMax} page faults in one turn`);
   }
 
+  get residentMs(): number {
+    return this.#disk.coldTable?.thrashes === true ? 2 : 2_000;
+  }
+
   nowMs(): number {
     return this.#disk.scheduler.nowMs;
   }
@@ -61,9 +65,11 @@ export class ColdPages implements PageSource {
   load(keys: readonly Buffer[], done: (diskReads: number) => void): void {
     const { coldTable, scheduler, random } = this.#disk;
     this.#random ??= random.fork(`pages ${this.#openedInStep}`);
-    const needsDisk = coldTable !== undefined && !keys.every((key) => this.#isResident(key, coldTable));
+    const needsDisk =
+      coldTable !== undefined &&
+      (coldTable.thrashes === true || !keys.every((key) => this.#isResident(key, coldTable)));
     scheduler.after(needsDisk ? drawLatency(this.#random, coldTable.load) : 0.05, this.#process, () =>
-      done(keys.filter((key) => needsDisk && !this.#touch(key, coldTable)).length),
+      done(keys.filter((key) => needsDisk && (!this.#touch(key, coldTable) || coldTable.thrashes === true)).length),
     );
   }
 

@@ -32,6 +32,8 @@ export interface ColdTable {
   readonly load: Latency;
   /** A row is evicted this long after it was last read. */
   readonly residentMs: number;
+  /** Even the rows of busy keys have to be loaded each time. Otherwise a workload with few keys would seldom wait. */
+  readonly thrashes?: boolean;
 }
 
 /** An NVMe drive, or a virtual one on such. */

@@ -19,7 +19,7 @@ import { keyWorkloads, layerWorkloads, rangeWorkloads, workloads } from '../work
 import { withAudit } from './audit.ts';
 import { changesChance, drawBriskConditions, withChanges } from './changes.ts';
 import { clientName, drawClients, type ClientPlan } from './clients.ts';
-import { drawConditions, drawSites, longLatencyMs, slownessOf, type Conditions } from '../../../node/testing/plan/conditions.ts';
+import { drawConditions, drawSites, longLatencyMs, slownessOf, withColdTables, type Conditions } from '../../../node/testing/plan/conditions.ts';
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
 import { withEncryption } from './encryption.ts';
 import { drawUnequalDistances, endorsedScale, withEndorsements } from './endorsed.ts';
@@ -150,11 +150,11 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
   const scale = endorsed ? endorsedScale : 1;
   const founded = heals ? withSelfHealing(random.fork('self-healing'), plain, nodes) : plain;
   const drawn = hasChanges ? withChanges(ofChanges, founded) : founded;
-  const conditions = {
+  const conditions = withColdTables({
     ...(hasChanges || heals || endorsed || isCostly ? drawBriskConditions : drawConditions)(random.fork('conditions'), machineIds(drawn)),
     ...(endorsed && { distances: drawUnequalDistances(random.fork('distances'), machineIds(drawn)) }),
     ...drawSites(random.fork('sites'), machineIds(drawn)),
-  };
+  }, random.fork('cold tables'));
   const shape = { ...withPatience(drawn, conditions), releases: drawReleases(ofReleases, drawn.nodes, mixture), ...(mixture === 'present' && drawRegions(random.fork('regions'), drawn)) };
   const usual = Object.hasOwn(layerWorkloads, name) && name !== 'loads' ? durationWithLeasesMs : durationMs;
   const { least, most } = heals ? durationWithHealingMs : hasChanges || isCostly ? durationWithChangesMs : usual;

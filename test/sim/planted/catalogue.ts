@@ -6,6 +6,7 @@ import { backupBugs } from './bugs/backups.ts';
 import { batchBugs } from './bugs/batches.ts';
 import { pairBatchBugs } from './bugs/pair-batches.ts';
 import { cachingBugs } from './bugs/caching.ts';
+import { coldReadBugs } from './bugs/cold-reads.ts';
 import { collectingBugs } from './bugs/collecting.ts';
 import { compactingBugs } from './bugs/compacting.ts';
 import { consistentReadBugs } from './bugs/consistent-reads.ts';
@@ -46,7 +47,7 @@ export const catalogue: readonly PlantedBug[] = [
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs, ...pairBatchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...localReadBugs, ...keepingBugs, ...joiningBugs, ...holdingBugs,
-  ...copyingBugs, ...compactingBugs, ...consistentReadBugs,
+  ...copyingBugs, ...compactingBugs, ...coldReadBugs, ...consistentReadBugs,
   ...refillingBugs, ...soleReplicaBugs, ...shortcutBugs, ...evacuatingBugs,
   ...auditBugs, ...encryptingBugs,
   ...queueBugs, ...workflowBugs, ...gatewayBugs, ...ledgerBugs, ...backupBugs, ...loadingBugs,

@@ -1,0 +1,89 @@
+/** Counts the real page faults of the event loop, on a table that is evicted from the page cache before each reader. */
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { open } from '../../../client/index.ts';
+
+const rows = 6_000;
+const text = randomBytes(450).toString('base64');
+const large = randomBytes(500_000);
+const numbers = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
+const faults = (): number => Number(readFileSync('/proc/thread-self/stat', 'latin1').split(') ')[1].split(' ')[9]);
+const sizeOf = async (list): Promise<number> => (await list.toArray()).length;
+const change = (db, count: number, write): Promise<number> =>
+  db.transaction((tx) => numbers(count).map((i) => write(tx, i)).length);
+
+/** Each reader, and what it must return. */
+const readers = {
+  gets: [async (db) => (await Promise.all(numbers(500).map((i) => db.get(['row', i])))).filter(Boolean).length, 500],
+  getMany: [async (db) => (await db.getMany(numbers(500).map((i) => ['row', i]))).filter(Boolean).length, 500],
+  overwrites: [(db) => change(db, 500, (tx, i) => tx.set(['row', i], text)), 500],
+  inserts: [(db) => change(db, 500, (tx, i) => tx.set(['new', i], text)), 500],
+  'atomic operations': [(db) => change(db, 500, (tx, i) => tx.add(['counter', i], 1)), 500],
+  'a list': [(db) => sizeOf(db.list(['row'], { limit: 2_000 })), 2_000],
+  'a count': [(db) => db.count(['row']), rows],
+  'a family': [(db) => sizeOf(db.list([['log', 0]])), 2_000],
+  'a family, backwards': [(db) => sizeOf(db.list([['log', 0]], { reverse: true })), 2_000],
+  'a large value': [async (db) => large.equals(await db.get(['large', 0])), true],
+  'a list of large values': [(db) => sizeOf(db.list(['large'])), 4],
+  'a family of large values': [(db) => sizeOf(db.list([['files', 0]])), 4],
+  'an overwrite of large values': [(db) => change(db, 4, (tx, i) => tx.set(['large', i], 0)), 4],
+  'a backup': [async (db, top) => (await db.backup(path.join(top, 'backup'), { unencrypted: true })).keys > rows, true],
+  'a compaction': [(db) => db.compact().then(() => db.has(['row', 1])), true],
+  deleteAll: [(db) => db.deleteAll(['counter']), 500],
+};
+
+describe.each([false, true])('a cold table (encrypted: %s)', (isEncrypted) => {
+  // The temporary directory may be in memory, where nothing can be evicted.
+  const top = mkdtempSync(path.resolve('dist/cold-table-'));
+  const directory = path.join(top, 'db');
+  const encryption = { key: { value: randomBytes(32).toString('base64') } };
+  const options = { timeoutMs: 60_000, autoCompact: false, ...(isEncrypted && { encryption }) };
+
+  beforeAll(async () => {
+    const db = await open(directory, options);
+    await db.setMany([
+      ...numbers(rows).map((i) => [['row', i], text]),
+      ...numbers(500).map((i) => [['counter', i], 0]),
+      ...numbers(2_000).map((i) => [[['log', 0], i], text]),
+    ]);
+    for (const i of numbers(4)) await Promise.all([db.set(['large', i], large), db.set([['files', 0], i], large)]);
+    await db.close();
+  });
+
+  afterAll(() => {
+    vi.restoreAllMocks();
+    rmSync(top, { recursive: true });
+  });
+
+  const unexpected = isEncrypted ? ['a large value'] : ['a list', 'overwrites'];
+  const cases = [...unexpected.map((name) => [name, true]), ...Object.keys(readers).map((name) => [name, false])];
+
+  it.each(cases)('takes at most 64 faults per turn for %s (believed to be warm: %s)', async (name, seemsWarm) => {
+    const [read, expected] = readers[name];
+    // The table is then larger than memory, and is opened without read-ahead.
+    vi.spyOn(process, 'constrainedMemory').mockReturnValue(1_024 * 1_024);
+    execFileSync('dd', [`if=${directory}/n1/data/data.mdb`, 'iflag=nocache', 'count=0', 'status=none']);
+    const db = await open(directory, options);
+    while (seemsWarm && (await db.status())[0].table.isCold) await sleep(250);
+    const blocksBefore = process.resourceUsage().fsRead;
+    let [last, worstTurn] = [faults(), 0];
+    const timer = setInterval(() => {
+      const now = faults();
+      [last, worstTurn] = [now, Math.max(worstTurn, now - last)];
+    }, 1);
+    try {
+      expect(await read(db, top)).toBe(expected);
+    } finally {
+      await db.close();
+      await sleep(2);
+      clearInterval(timer);
+    }
+    const pagesRead = (process.resourceUsage().fsRead - blocksBefore) / 8;
+    expect(pagesRead).toBeGreaterThan(100);
+    expect(worstTurn).toBeLessThanOrEqual(64);
+  });
+});
