@@ -10,7 +10,7 @@ export interface AttentionItem {
   readonly meaning: string;
   readonly details?: readonly string[];
   readonly commands?: readonly { readonly purpose: string; readonly command: string }[];
-  /** A section of the manual, as `page.md#anchor`. */
+  /** A section of the manual, as its file name and anchor. */
   readonly manual?: string;
 }
 

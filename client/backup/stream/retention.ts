@@ -27,7 +27,7 @@ export async function prune(series: Folder, { keep, keepForMs }: Retention, nowM
     Math.max(0, backups.length - (keep ?? 1)),
     ageMs === 0 ? Infinity : nowMs - ageMs,
   );
-  assert(first === 0 || backups.length - first >= (keep ?? 1), 'retention would keep too few backups');
+  assert(first === 0 || first + (keep ?? 1) <= backups.length, 'retention would keep too few backups');
   if (first > 0 && runs.length > 0) await writeOldest(series, backups[first] as string);
   // The newest first, so that no backup outlives its base.
   const surplus = backups.slice(0, first).reverse();
