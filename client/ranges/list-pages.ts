@@ -7,7 +7,7 @@
 import { limits } from '../wire/limits.ts';
 import { summaryOf } from '../wire/messages/packed-rows.ts';
 import type { Span } from './gap.ts';
-import type { Ask, Page, PageRequest } from './page-call.ts';
+import type { Ask, Page, PageRequest } from './page-request.ts';
 
 interface Answered {
   readonly request: PageRequest;

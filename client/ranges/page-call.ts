@@ -12,43 +12,16 @@ import type { Router } from '../connection/routing.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
 import { flat, key as isKey, uint, value } from '../wire/messages/field-types.ts';
-import { fieldsOf, namesOf, type Fields } from '../wire/messages/fields.ts';
+import { fieldsOf, namesOf } from '../wire/messages/fields.ts';
 import { Tag, type Failed } from '../wire/messages/messages.ts';
-import type { GetAt, Ranged, RangeMessage, Watch } from '../wire/messages/range-messages.ts';
-import type { Key, Value, Version } from '../wire/messages/transaction.ts';
+import type { Ask, Page, PageRequest } from './page-request.ts';
 import type { View } from '../wire/placement/view.ts';
 import { isVersionLead } from '../wire/version-lead.ts';
 import type { PacedCall } from '../connection/send-window.ts';
 
-export type Page = Omit<Fields<Ranged>, 'request'> & {
-  readonly hints?: readonly string[];
-  /** Some of the rows that the page's index entries point to, from one replica. Flat: key, version, value. */
-  readonly indexRows?: readonly (Key | Version | Value)[];
-};
+export type { Ask, Page, PageRequest, Route } from './page-request.ts';
 
 const isFlatRows = flat(isKey, uint, value);
-
-/**
- * Where a list or watch sends its requests: to a replica of `partition` or, after a failure, to the fallback node
- * `detour`.
- */
-export interface Route {
-  readonly partition: number;
-  detour: Peer | null;
-}
-
-export interface PageRequest {
-  readonly route: Route;
-  /** A watch request stays open while nothing changes, so it must not occupy the flow-control window for reads. */
-  readonly isWatch: boolean;
-  /** The node may answer without a majority. */
-  readonly isLocal?: boolean;
-  /** The lowest feature level of a node that knows the message. */
-  readonly level?: number;
-  readonly compose: (request: number, deadlineMs: number, epoch: number) => RangeMessage | GetAt | Watch;
-}
-
-export type Ask = (question: PageRequest) => Promise<Page>;
 
 /** The time limit per node: if one is cut off from the majority, another may not be. */
 const attemptMs = 3_000;

@@ -1,0 +1,33 @@
+/** The request for a page of a range, and its answer. */
+import type { Peer } from '../connection/peer.ts';
+import type { Fields } from '../wire/messages/fields.ts';
+import type { GetAt, Ranged, RangeMessage, Watch } from '../wire/messages/range-messages.ts';
+import type { Key, Value, Version } from '../wire/messages/transaction.ts';
+
+export type Page = Omit<Fields<Ranged>, 'request'> & {
+  readonly hints?: readonly string[];
+  /** Some of the rows that the page's index entries point to, from one replica. Flat: key, version, value. */
+  readonly indexRows?: readonly (Key | Version | Value)[];
+};
+
+/**
+ * Where a list or watch sends its requests: to a replica of `partition` or, after a failure, to the fallback node
+ * `detour`.
+ */
+export interface Route {
+  readonly partition: number;
+  detour: Peer | null;
+}
+
+export interface PageRequest {
+  readonly route: Route;
+  /** A watch request stays open while nothing changes, so it must not occupy the flow-control window for reads. */
+  readonly isWatch: boolean;
+  /** The node may answer without a majority. */
+  readonly isLocal?: boolean;
+  /** The lowest feature level of a node that knows the message. */
+  readonly level?: number;
+  readonly compose: (request: number, deadlineMs: number, epoch: number) => RangeMessage | GetAt | Watch;
+}
+
+export type Ask = (question: PageRequest) => Promise<Page>;
