@@ -16,7 +16,15 @@ interface Internals {
 }
 
 /** The read in progress, in any table of this thread. */
-export const currentRead: { key: Buffer; isLookup: boolean } = { key: Buffer.alloc(0), isLookup: false };
+const currentRead: { key: Buffer; isLookup: boolean } = { key: Buffer.alloc(0), isLookup: false };
+let isInUse = false;
+
+/** Call it before lmdb-js returns the key's value. */
+export function noteRead(key: Buffer, isLookup: boolean): void {
+  if (!isInUse) return;
+  currentRead.key = key;
+  currentRead.isLookup = isLookup;
+}
 
 /** `checkBuffer` must throw if the native buffer belongs to another copy of lmdb-js, which a new buffer would break. */
 export function interceptLargeValues(
@@ -25,11 +33,15 @@ export function interceptLargeValues(
   checkBuffer: () => void,
 ): void {
   const internals = database as unknown as Internals;
-  if (internals.noReadAhead !== true) return;
-  checkBuffer();
-  watchBuffer(internals._allocateGetBuffer(bufferBytes / 2));
+  if (internals.noReadAhead === true) {
+    checkBuffer();
+    isInUse = true;
+    watchBuffer(internals._allocateGetBuffer(bufferBytes / 2));
+  }
+  // All tables share that buffer, so none of them may enlarge it.
   const original = internals._returnLargeBuffer.bind(database);
   internals._returnLargeBuffer = (copy) => {
+    if (!isInUse) return original(copy);
     if (currentRead.isLookup) {
       currentRead.isLookup = false;
       // This comes back here, but takes a buffer of its own. Enlarging the shared one would hide all later large values.
@@ -41,4 +53,5 @@ export function interceptLargeValues(
 }
 
 /** Whether lmdb-js has allocated these bytes for one value, so that they need no copy. */
-export const isDedicated = (bytes: Uint8Array): boolean => bytes.length > bufferBytes && !('isGlobal' in bytes);
+export const isDedicated = (bytes: Uint8Array): boolean =>
+  isInUse && bytes.length > bufferBytes && !('isGlobal' in bytes);

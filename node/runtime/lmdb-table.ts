@@ -28,7 +28,7 @@ import { beginRead, confirmRead, endRead } from './lmdb-read-buffer.ts';
 import type { Allocate, CopySteps, Put, Table } from './runtime.ts';
 import { copyKeyring, type TableCopies } from './table-copies.ts';
 import { addressSpaceLeft, checkTableFile, growthBytes, lackOfRoom } from './table-file.ts';
-import { currentRead, interceptLargeValues, isDedicated } from './lmdb-large-values.ts';
+import { interceptLargeValues, isDedicated, noteRead } from './lmdb-large-values.ts';
 import { keysAhead } from './lmdb-look-ahead.ts';
 import { betweenPrefetches } from './lmdb-page-source.ts';
 import { PageCache, type CursorPlace } from './page-cache.ts';
@@ -87,8 +87,11 @@ const encoder = {
   },
 };
 const keyEncoder = {
-  readKey: (bytes: Uint8Array, from: number, to: number): Buffer =>
-    (currentRead.key = isLending ? lentKeys.of(bytes, from, to) : copyOf(bytes, from, to)),
+  readKey(bytes: Uint8Array, from: number, to: number): Buffer {
+    const key = isLending ? lentKeys.of(bytes, from, to) : copyOf(bytes, from, to);
+    noteRead(key, false);
+    return key;
+  },
   writeKey(key: Buffer, target: Uint8Array, start: number): number {
     target.set(key, start);
     return start + key.length;
@@ -118,12 +121,18 @@ interface Entry {
   readonly value: Buffer;
 }
 
+/** LMDB keeps its pages at least a quarter full, so this is about one report for each. */
+const bytesPerReport = 1_024;
+
 class Cursor implements Iterator<Entry> {
   readonly #rows: Iterator<Entry>;
   readonly #isLent: boolean;
   readonly #pages: PageCache;
   readonly #heading: Omit<CursorPlace, 'key'>;
   #bytes = 0;
+  /** Not reported to the page cache yet. */
+  #newBytes = 0;
+  #newRows = 0;
 
   constructor(rows: Iterator<Entry>, isLent: boolean, pages: PageCache, heading: Omit<CursorPlace, 'key'>) {
     this.#pages = pages;
@@ -134,9 +143,15 @@ class Cursor implements Iterator<Entry> {
 
   next(): IteratorResult<Entry> {
     const step = this.#step();
-    const bytes = step.done === true ? 0 : step.value.key.length + step.value.value.length;
-    this.#bytes += bytes;
-    if (this.#pages.afterRead(bytes)) this.#faulted(step.done === true ? this.#heading.bound : step.value.key);
+    this.#newRows++;
+    if (step.done !== true) {
+      this.#newBytes += step.value.key.length + step.value.value.length;
+      if (this.#newBytes < bytesPerReport && this.#bytes > 0) return step;
+    }
+    const hasFaulted = this.#pages.afterRead(this.#newBytes, this.#newRows);
+    this.#bytes += this.#newBytes;
+    this.#newBytes = this.#newRows = 0;
+    if (hasFaulted) this.#faulted(step.done === true ? this.#heading.bound : step.value.key);
     return step;
   }
 
@@ -151,7 +166,6 @@ class Cursor implements Iterator<Entry> {
   }
 
   #step(): IteratorResult<Entry> {
-    currentRead.isLookup = false;
     isLending = this.#isLent;
     beginRead();
     try {
@@ -253,8 +267,7 @@ export class LmdbTable implements Table {
   }
 
   #lookUp(key: Buffer, allocate?: Allocate): Buffer | undefined {
-    currentRead.key = key;
-    currentRead.isLookup = true;
+    noteRead(key, true);
     beginRead();
     try {
       if (allocate === undefined) return reading(() => this.#database.get(key));

@@ -192,9 +192,9 @@ export class PageCache {
     if (needsLoad || isTurnOver) this.#interrupt(attempt, needsLoad ? [Buffer.from(key)] : []);
   }
 
-  /** The table calls this after each lookup and cursor step. Returns whether it has noticed a fault. */
-  afterRead(bytes: number): boolean {
-    this.#reads++;
+  /** The table calls this after each lookup, and after a few steps of a cursor. Returns whether it has noticed a fault. */
+  afterRead(bytes: number, rows = 1): boolean {
+    this.#reads += rows;
     if ((this.#readsUntilLook -= 1 + (bytes >> 12)) > 0) return false;
     const faults = this.#source.takeFaults();
     if (faults > 0) this.#count(faults);

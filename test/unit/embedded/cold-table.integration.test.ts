@@ -20,7 +20,7 @@ const change = (db, count: number, write): Promise<number> =>
 const readers = {
   gets: [async (db) => (await Promise.all(numbers(500).map((i) => db.get(['row', i])))).filter(Boolean).length, 500],
   getMany: [async (db) => (await db.getMany(numbers(500).map((i) => ['row', i]))).filter(Boolean).length, 500],
-  overwrites: [(db) => change(db, 500, (tx, i) => tx.set(['row', i], text)), 500],
+  overwrites: [(db) => change(db, 500, (tx, i) => tx.set(['row', 3_000 + i], text)), 500],
   inserts: [(db) => change(db, 500, (tx, i) => tx.set(['new', i], text)), 500],
   'atomic operations': [(db) => change(db, 500, (tx, i) => tx.add(['counter', i], 1)), 500],
   'a list': [(db) => sizeOf(db.list(['row'], { limit: 2_000 })), 2_000],

@@ -34,7 +34,11 @@ async function coldStore() {
   /** The rows are evicted before and after the checkpoint. */
   const write = async (written, version, value) => {
     host.disk.coldTable = undefined;
-    for (const key of written) store.install(0, key, version, toValue(value), 'commit');
+    for (const [i, key] of written.entries()) {
+      // After a vote only the version is cached, and the checkpoint has to read the replaced value.
+      if (i % 3 > 0) store.head(key);
+      store.install(0, key, version, toValue(value), 'commit');
+    }
     host.disk.coldTable = coldTable;
     await wait((done) => store.atRest((_rest, resume) => (resume(), done())));
     await world.runFor(2 * residentMs);
