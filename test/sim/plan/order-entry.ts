@@ -1,4 +1,5 @@
 /** What is special about the runs of the order-entry application. */
+import type { Random } from '../../../node/testing/world/random.ts';
 import type { ClientPlan } from './clients.ts';
 
 /** Of the runs for which no workload, fault or release is named. */
@@ -10,6 +11,11 @@ export const tickIntervalMs = 30;
 
 /** A call costs as much as five operations of the other workloads. */
 const callsMax = 48;
+
+/** Large and self-healing clusters cost several times as much for the same calls. Undefined leaves the usual choice. */
+export function drawSmallCluster(random: Random): number | undefined {
+  return random.chance(0.9) ? random.pick([3, 3, 3, 4]) : undefined;
+}
 
 export function withFewCalls(clients: readonly ClientPlan[]): ClientPlan[] {
   return clients.map((client) => {

@@ -23,7 +23,7 @@ import { drawConditions, drawSites, longLatencyMs, slownessOf, withColdTables, t
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
 import { withEncryption } from './encryption.ts';
 import { drawUnequalDistances, endorsedScale, withEndorsements } from './endorsed.ts';
-import { orderEntryChance, previousReleaseChance, tickIntervalMs, withFewCalls } from './order-entry.ts';
+import { drawSmallCluster, orderEntryChance, previousReleaseChance, tickIntervalMs, withFewCalls } from './order-entry.ts';
 import { drawHistory, drawReaders, type ReaderPlan } from './past.ts';
 import { absenceFaults, durationWithHealingMs, selfHealingChance, withSelfHealing } from './self-healing.ts';
 import { drawMixture, drawReleases, hasFirstRelease, type Mixture } from '../../../node/testing/plan/releases.ts';
@@ -97,6 +97,9 @@ export function drawPlan(given: PlanOptions): Plan {
     // Encryption and the audit log cost time, and do not affect commits.
     return drawPlan({ ...given, protocols: ['dtp'], encrypted: given.encrypted ?? false, audit: given.audit ?? false });
   }
+  const isOpen = given.workload === 'order-entry' && (given.nodes ?? given.heals ?? given.faults) === undefined;
+  const nodes = isOpen ? drawSmallCluster(new Random(String(given.seed)).fork('small cluster')) : undefined;
+  if (nodes !== undefined) return drawPlan({ ...given, nodes });
   const isDrawn = (given.releases ?? given.nodes ?? given.endorsed) === undefined && new Random(String(given.seed)).fork('heals').chance(selfHealingChance);
   const options = { ...given, heals: given.heals ?? given.faults?.some((name) => absenceFaults.includes(name)) ?? isDrawn };
   const plan = withEncryption(drawUnaudited(options.encrypted === true ? { ...options, releases: 'present' } : options), options.encrypted);
