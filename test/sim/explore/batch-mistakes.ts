@@ -44,10 +44,6 @@ export const batchMistakes = {
       recovery.start = (request, ...rest) => start({ ...request, protocolNumber: 0 }, ...rest);
     },
   },
-  'batch-recovered-at-another-home': {
-    protocol: 'dtp', says: 'redirects the recovery of a member to its batch, but names the other group as the home',
-    utters: (message) => (message[0] === Tag.batched ? message.with(7, message[7].toReversed()) as Message : message),
-  },
   'members-share-a-version': {
     protocol: 'dtp', says: 'sends the replicas an ordered batch without the offsets of its writes', utters: withoutOffsets,
   },

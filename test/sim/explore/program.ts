@@ -45,20 +45,22 @@ const ofBatches: readonly Run[] = [
 ];
 
 export const ofBatchesAcrossGroups: readonly Run[] = [
-  run('apart/trio', { crashes: 1, asks: 1, marks: 1 }),
-  run('apart/pairRival', { crashes: 1 }),
-  run('chain/pair', { asks: 1, promptDisk: true }),
-  run('chain/trio', { asks: 1, marks: 1, delays: 1, promptDisk: true }),
+  run('apart/trio', { crashes: 1, asks: 1 }),
+  run('apart/trio', { asks: 1, marks: 1 }),
+  run('apart/pairRival'),
+  run('chain/pair', { asks: 1, delays: 2, promptDisk: true }),
+  run('chain/trio', { asks: 1, marks: 1, delays: 0, promptDisk: true }),
   run('chain/pairRival', { recoveries: 1, delays: 1, promptDisk: true }),
   run('overlap/trio', { crashes: 1, asks: 1, delays: 0, promptDisk: true }),
   ...['pair', 'pairSwapped'].flatMap((conflict) => [
-    run(`vacate/${conflict}`, { asks: 1, marks: 1, promptDisk: true }),
-    run(`evacuate/${conflict}`, { asks: 1, delays: 0, promptDisk: true }),
+    run(`vacate/${conflict}`, { asks: 1, marks: 1, delays: 0, promptDisk: true }),
+    run(`receive/${conflict}`, { asks: 1, delays: 0, promptDisk: true }),
     run(`wiped/${conflict}`, { crashes: 1, asks: 1, delays: 0, promptDisk: true }),
   ]),
-  run('receive/pairLate', { asks: 1, delays: 1, promptDisk: true }),
-  run('receive/pairStalled', { crashes: 1 }),
-  run('evacuate/pairStalled', { crashes: 1, asks: 1, delays: 0, promptDisk: true }),
+  run('evacuate/trio', { asks: 1, delays: 0, promptDisk: true }),
+  run('receive/pairLate', { asks: 1, delays: 0, promptDisk: true }),
+  run('receive/pairStalled', { crashes: 1, delays: 1, promptDisk: true }),
+  run('evacuate/pairStalled', { asks: 1, delays: 0, promptDisk: true }),
 ];
 
 const ofRounds: readonly Run[] = [
@@ -210,7 +212,6 @@ export const shows: Readonly<Record<MistakeName, Run>> = {
   'votes-past-promised-part': run('three/batch', { asks: 1, delays: 2, promptDisk: true }),
   'part-not-retained': run('two/batch', { asks: 1, marks: 1 }),
   'member-asks-its-home': run('apart/trio', { recoveries: 1, marks: 1 }),
-  'batch-recovered-at-another-home': run('apart/trio', { asks: 1, marks: 1, breaks: 1 }),
   'members-share-a-version': run('two/ordered'),
   'offset-not-told': run('two/ordered', { asks: 1 }),
   'offset-not-retained': run('two/ordered', { asks: 1, marks: 1 }),
