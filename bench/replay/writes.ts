@@ -13,12 +13,15 @@ const value = 'x'.repeat(100);
 /** More than a node writes to its table without a checkpoint. */
 const growthBytes = 128 * 1_024;
 
-/** Writes until the node's first checkpoint has begun, which is the worst time for a crash. Resolves to the number of keys. */
+/** Writes until the node's next checkpoint has begun, which is the worst time for a crash. Resolves to the number of keys. */
 export async function writeUntilCheckpoint(
   db: Database,
   nodeDirectory: string,
   { rate, keysPerCommit }: Pace,
 ): Promise<number> {
+  // The first checkpoint of a new database is never postponed.
+  while ((await db.status()).some((node) => !(node['store'] as { checkpoints: number } | undefined)?.checkpoints))
+    await sleep(100);
   const tableBytes = (): number => statSync(path.join(nodeDirectory, 'data', 'data.mdb')).size;
   const [bytesBefore, beganAtMs] = [tableBytes(), performance.now()];
   let keys = 0;
