@@ -37,7 +37,7 @@ const segmentsAtStartMax = 6;
 
 /**
  * All calls wait while a takeover replays the journal. That holds the commits of up to one and a half checkpoint intervals, and takes
- * about a quarter of the time that they took.
+ * about a quarter of the time that they took. Under a lighter load a checkpoint waits longer (store/checkpoint/postponement.ts).
  */
 const storeSettings = { checkpointIntervalMs: 3_000 };
 

@@ -45,6 +45,11 @@ describe('the benchmarks', () => {
     expect(measurements).toHaveLength(2);
   });
 
+  it('cold: evict the tables of running nodes, and keep the limit on faults per turn', async () => {
+    const { code, output } = await bench('cold', '--keys', '15000', '--reader', 'list,collection', '--out', directory);
+    expect(code, output).toBe(0);
+  });
+
   it('release: compare two builds, with the delay on every hop', async () => {
     const root = path.join(import.meta.dirname, '..', '..');
     const { code, output } = await bench('release', '--against', root, '--row', 'delay', ...briefly.slice(2));
