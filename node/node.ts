@@ -8,7 +8,6 @@
 import { encodeView, type VersionedView } from '../client/wire/placement/full-view-codec.ts';
 import { whyRemoved, type FullView } from '../client/wire/placement/full-view.ts';
 import { namesInHello } from '../client/wire/transport/handshake-codec.ts';
-import { quietHeartbeatIntervalMs } from '../client/wire/transport/liveness.ts';
 import { fieldsOf } from '../client/wire/messages/fields.ts';
 import { Tag, type Hello } from '../client/wire/messages/messages.ts';
 import { partitionOf } from '../client/wire/placement/placement.ts';
@@ -22,6 +21,7 @@ import { httpDenial } from './access/http-denial.ts';
 import type { Identity } from './access/users.ts';
 import type { AuditedSession } from './audit/audited-session.ts';
 import type { Caller } from './clients/caller.ts';
+import { ClientHeartbeats } from './clients/client-heartbeats.ts';
 import { Clients } from './clients/clients.ts';
 import { answerOver, transportRefusal } from './clients/transport-policy.ts';
 import { firstListOf, withFirstList } from './membership/chain.ts';
@@ -57,6 +57,7 @@ export class Node {
   readonly #loopback: Loopback;
   readonly #trace: TraceRecorder;
   readonly #clients: Clients;
+  readonly #clientHeartbeats: ClientHeartbeats;
   readonly #startedAtMs: number;
   /**
    * Called when the node has stopped because its disk has forgotten what others know of it, or to take over their placement. Another node
@@ -94,6 +95,7 @@ export class Node {
     this.#store = new Store(runtime, options, owner, (key) => partitionOf(key, partitions));
     this.#trace = new TraceRecorder(id, runtime.clock, config.sizes?.trace);
     const { connectionsMax = Number.POSITIVE_INFINITY, log } = runtime;
+    this.#clientHeartbeats = new ClientHeartbeats(runtime, config.timing.heartbeatIntervalMs);
     this.#clients = new Clients({ connectionsMax, peers: config.view.members.length - 1, log });
     this.#loopback = new Loopback((message) => (this.#dispatch as Dispatch).ofPeer(id, message, this.#store.incarnation));
   }
@@ -353,7 +355,9 @@ export class Node {
       toldView = view;
       greeting = hello;
       // The session reads its options when it opens.
-      if (quiet === true && fieldsOf(hello).nodeId === null) options.heartbeatIntervalMs = quietHeartbeatIntervalMs;
+      if (fieldsOf(hello).nodeId === null) {
+        Object.assign(options, this.#clientHeartbeats.optionsFor(quiet === true, () => this.#clients.callerOf(accepted)));
+      }
       // Simulated connections have no way to be judged by.
       const objection = connection.channel && transportRefusal(this.#config, connection.channel, hello);
       if (objection) return objection;

@@ -21,9 +21,12 @@ import { validateView } from '../wire/placement/view-check.ts';
 import { isSameList, type View } from '../wire/placement/view.ts';
 import { withNames } from '../wire/transport/handshake-codec.ts';
 import { quietHeartbeatIntervalMs } from '../wire/transport/liveness.ts';
+import { SharedTimer } from '../wire/transport/shared-timer.ts';
 
 /** While no node is connected, the seed addresses are retried at this interval. */
 const seekIntervalMs = 1_000;
+/** Heartbeats rest after this long without a request. */
+const idleAfterMs = 400;
 
 export interface ConnectionHandlers {
   /** A session was opened or lost, or a connection attempt failed. */
@@ -56,6 +59,7 @@ export class Connections {
   /** True if the view belongs to a cluster that this handle has left. The next view replaces it, whatever its epoch. */
   #isViewForeign = false;
   #seeking = false;
+  #usedAtMs = Number.NEGATIVE_INFINITY;
   /** A temporary session, opened only to get the view in its welcome message. */
   #refresh: Session | null = null;
 
@@ -65,7 +69,12 @@ export class Connections {
     this.#linkOptions = {
       ...linkDefaults,
       login: settings.login,
-      ...(settings.isQuiet === true && { heartbeatIntervalMs: quietHeartbeatIntervalMs }),
+      ...(settings.isQuiet === true
+        ? { heartbeatIntervalMs: quietHeartbeatIntervalMs }
+        : {
+            mayRest: () => this.#isIdle(),
+            restTimer: new SharedTimer(this.#background, linkDefaults.heartbeatIntervalMs),
+          }),
     };
     this.#timers = timers;
     this.#handlers = handlers;
@@ -151,6 +160,13 @@ export class Connections {
     for (const entry of this.#links) entry.link.close('the client closed its database handle');
     this.#links.clear();
     this.#refresh?.abort('the client closed its database handle');
+  }
+
+  /** A request to any node wakes all sessions, so that a call does not fail over to another node that is frozen too. */
+  #isIdle(): boolean {
+    const nowMs = this.#background.clock.monotonicMs();
+    for (const peer of this.#peers.values()) if (peer.takeUse()) this.#usedAtMs = nowMs;
+    return nowMs - this.#usedAtMs > idleAfterMs;
   }
 
   #hello(expectedNode: string | null, version: number): Hello {

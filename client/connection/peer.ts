@@ -55,6 +55,8 @@ export interface Question {
   readonly call?: PacedCall | undefined;
   /** Others are held up until it has arrived. */
   readonly isUrgent?: boolean;
+  /** The node keeps it until something happens, so the client is idle meanwhile. */
+  readonly isHeldOpen?: boolean;
   /** At a busy node it would wait for the next round anyway, so it may as well wait here, and share a frame. */
   readonly mayWait?: boolean;
   /** The message, when it can be sent. `number` is a transaction's number, for a commit. */
@@ -129,6 +131,9 @@ export class Peer {
   /** What it has invited in this session. */
   gathers: Gathered = Gathered.nothing;
   #wasUp = false;
+  /** The number of unanswered requests that are not held open, and whether one was sent since `takeUse`. */
+  #awaited = 0;
+  #wasUsed = false;
   /** When the present session began, if it is not the first one. */
   #backSinceMs = Number.NEGATIVE_INFINITY;
   /** It has said that it is about to stop. */
@@ -171,6 +176,13 @@ export class Peer {
   /** The requests that wait to be sent. */
   get queuedCount(): number {
     return this.#unsent.size;
+  }
+
+  /** Whether the client has waited for this node since the last call. */
+  takeUse(): boolean {
+    const wasUsed = this.#wasUsed;
+    this.#wasUsed = false;
+    return wasUsed || this.#awaited + this.#unsent.size + this.#unsettled.size > 0;
   }
 
   /** Whether a write of this key waits to be sent. */
@@ -249,6 +261,7 @@ export class Peer {
     this.#nextNumber = this.#endOfNumbers = 0;
     const requests = [...this.#sent.values(), ...this.#unsent];
     this.#sent = new TransientMap();
+    this.#awaited = 0;
     this.#unsent = new Set();
     this.#unnumbered = new Set();
     this.#lanes = newLanes();
@@ -353,11 +366,13 @@ export class Peer {
     if (this.#unsent.size > 0) this.#unsent.delete(request);
     this.#sent.set(id, request);
     request.isSent = true;
-    const { compose, mayWait = false } = request.question;
+    const { compose, mayWait = false, isHeldOpen = false } = request.question;
+    if (!isHeldOpen) this.#awaited++;
+    this.#wasUsed ||= !isHeldOpen;
     const message = compose(id, number);
     const refusal = this.#isReadOnly ? readOnlyRefusal(message, id) : null;
     if (refusal !== null) return void this.#timers.later(0, () => this.#sent.get(id) === request && this.#answered(refusal));
-    if (!mayWait || this.#sent.size <= busyRequestsMin || session.version === 1) return session.send(message);
+    if (!mayWait || this.#awaited <= busyRequestsMin || session.version === 1) return session.send(message);
     session.sendAlong(message);
     this.#companyTimer ??= this.#timers.later(companyMsMax, () => this.#sendWaiting());
   }
@@ -375,6 +390,7 @@ export class Peer {
     if (this.#companyTimer !== null) this.#sendWaiting();
     if (answer[0] === Tag.values) this.#learnSize(answer);
     if (request !== undefined) {
+      if (request.question.isHeldOpen !== true) this.#awaited--;
       if (answer[0] === Tag.values || answer[0] === Tag.ranged) request.lane.learn(estimatedBytes(answer) / request.size);
       this.#window?.leave(request);
     }

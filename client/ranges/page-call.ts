@@ -108,6 +108,7 @@ export class PageCall extends Call<Page> implements Exchange {
       const kind = isWatch ? 'other' : 'question';
       this.#request = peer.ask(this, {
         kind,
+        isHeldOpen: isWatch,
         call: isWatch ? undefined : this.#whole,
         size: 1,
         compose: (request) => compose(request, deadlineMs(), router.epoch),

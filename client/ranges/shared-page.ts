@@ -9,8 +9,14 @@ import type { DtpError } from '../wire/errors.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import type { Page } from './page-call.ts';
 
+/** Until when the node may keep a request without looking for changes; 0 if it does not rest. */
+export interface Rest {
+  untilMs: number;
+}
+
 interface OpenQuestion {
   readonly since: Version;
+  readonly rest: Rest;
   readonly sharers: Set<SharedPage>;
 }
 
@@ -28,10 +34,10 @@ export class SharedPage extends Call<Page | null> {
   readonly #question: OpenQuestion;
 
   /** Offers a request for sharing, unless one that is further ahead is already offered. */
-  static offer(router: Router, subject: string, since: Version, answer: Promise<Page>): void {
+  static offer(router: Router, subject: string, since: Version, rest: Rest, answer: Promise<Page>): void {
     const open = questions.get(router) ?? new Map<string, OpenQuestion>();
     if ((open.get(subject)?.since ?? -1) >= since) return;
-    const question: OpenQuestion = { since, sharers: new Set() };
+    const question: OpenQuestion = { since, rest, sharers: new Set() };
     const end = (page: Page | null): void => {
       if (open.get(subject) === question) open.delete(subject);
       for (const sharer of question.sharers) sharer.succeed(page);
@@ -40,15 +46,19 @@ export class SharedPage extends Call<Page | null> {
     answer.then(end, () => end(null));
   }
 
-  /** Returns null unless a request is open whose `since` is between `least` and `most`. */
+  /** Returns null unless a request is open whose `since` is between `least` and `most`, and which rests no longer than allowed. */
   static find(
     router: Router,
     subject: string,
     [least, most]: readonly [Version, Version],
+    restsUntilMsMax: number,
     options: OperationOptions,
   ): SharedPage | null {
     const question = questions.get(router)?.get(subject);
-    return question !== undefined && question.since >= least && question.since <= most
+    return question !== undefined &&
+      question.since >= least &&
+      question.since <= most &&
+      question.rest.untilMs <= restsUntilMsMax
       ? new SharedPage(router, question, options)
       : null;
   }
@@ -56,6 +66,10 @@ export class SharedPage extends Call<Page | null> {
   private constructor(router: Router, question: OpenQuestion, options: OperationOptions) {
     super(router, options);
     this.#question = question;
+  }
+
+  get rest(): Rest {
+    return this.#question.rest;
   }
 
   /** Fails the call because its watch has ended. */

@@ -11,9 +11,10 @@ import { DtpError } from '../wire/errors.ts';
 import { ticksPerMs } from '../wire/instants.ts';
 import type { KeyRange } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
+import { addNames } from '../wire/messages/fields.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import { noPackedRows, RowReader } from '../wire/messages/packed-rows.ts';
-import { EXPIRED, NEWEST, RangeFlag } from '../wire/messages/range-messages.ts';
+import { EXPIRED, NEWEST, RangeFlag, type Watch as WatchMessage } from '../wire/messages/range-messages.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import { xxh32 } from '../wire/placement/xxh32.ts';
 import { Cursors } from './cursor.ts';
@@ -25,7 +26,7 @@ import { PageCall, type Ask, type Page, type Route } from './page-call.ts';
 import { Pager } from './pages.ts';
 import { flagsOf, rowDecoder, skippingInvalid, type OnInvalid, type Row } from './rows.ts';
 import { isEmpty, select, type Selector, type Share } from './selector.ts';
-import { SharedPage } from './shared-page.ts';
+import { SharedPage, type Rest } from './shared-page.ts';
 
 export interface WatchOptions {
   /** Delivers the commits after this cursor, version or time. Default: now (see `ready`). */
@@ -74,12 +75,16 @@ const heartbeatMsDefault = 30_000;
 const quietAnswerMs = 2_000;
 /** A request that is further behind is catching up, and would delay the watches that share it. */
 const sharedLagMax = 1_000 * ticksPerMs;
+/** A request may rest for a multiple of the time without a change. A node keeps it that long even if the watch is closed. */
+const resting = { afterMs: 900, factor: 10, msMax: 30_000 } as const;
 
 export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIterableIterator<ChangeBatch<Value, K>> {
   /** Resolves once the starting point is fixed. Every later write will be delivered. */
   readonly ready: Promise<void>;
   /** May receive written keys a round trip before their changes, on the word of one replica. @internal */
   onHints: ((keys: (readonly KeyPart[])[]) => void) | undefined;
+  /** Heartbeats come only when the node answers anyway, as it does after a step of the cluster's time. @internal */
+  hasLazyHeartbeats = false;
   readonly #router: Router;
   readonly #options: WatchOptions;
   readonly #range: KeyRange;
@@ -99,6 +104,8 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
   /** All changes up to this version have been delivered. */
   #delivered: Version;
   #deliveredAtMs: number;
+  #changedAtMs: number;
+  #rest: Rest = { untilMs: 0 };
   #loading: Promise<void> | null = null;
   #call: PageCall | SharedPage | null = null;
   #isClosed = false;
@@ -131,7 +138,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     this.#fetched =
       typeof from === 'string' && from !== 'now' ? this.#cursors.read('from', from) : momentOf('from', from, 'start');
     this.#delivered = this.#fetched.at;
-    this.#deliveredAtMs = router.nowMs();
+    this.#deliveredAtMs = this.#changedAtMs = router.nowMs();
     if (this.#delivered === NEWEST) this.#loading = this.#begin();
     this.ready = this.#loading ?? Promise.resolve();
     this.ready.catch(() => {}); // The iterator reports the error too.
@@ -143,6 +150,11 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     return this.#delivered === NEWEST
       ? undefined
       : this.#cursors.write({ at: this.#delivered, line: this.#fetched.line, bound: '' });
+  }
+
+  /** The cursor stands still because nothing changes, and not because the range is unavailable. @internal */
+  get isResting(): boolean {
+    return this.#rest.untilMs > 0 && this.#router.nowMs() < this.#rest.untilMs + quietAnswerMs;
   }
 
   [Symbol.asyncIterator](): this {
@@ -220,7 +232,20 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     while (this.#page.hasRow && this.#page.version <= since) this.#page.advance();
     this.#fetched = { at: Math.max(since, page.at), line: page.line };
     this.#resume = page.next;
+    if (this.#page.hasRow || page.hints !== undefined) this.#changedAtMs = this.#router.nowMs();
     this.#loading = null;
+  }
+
+  get #restsUntilMsMax(): number {
+    return this.hasLazyHeartbeats ? Infinity : Math.max(this.#router.nowMs(), this.#deliveredAtMs + this.#heartbeatMs);
+  }
+
+  /** A watch with a timeout does not rest, because it has to notice an unavailable range in that time. */
+  get #restMs(): number {
+    const nowMs = this.#router.nowMs();
+    const quietMs = nowMs - this.#changedAtMs;
+    if (quietMs < resting.afterMs || this.#options.timeoutMs !== undefined) return 0;
+    return Math.min(resting.msMax, resting.factor * quietMs, this.#restsUntilMsMax - nowMs);
   }
 
   async #nextPage(): Promise<Page> {
@@ -233,17 +258,22 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     const flags = this.#flags | (this.onHints ? RangeFlag.hints : 0);
     const subject = `${first} ${end} ${flags} ${from.length} ${to.length} ${from}${to}${line}`;
     for (let least = since - sharedLagMax; mayShare; least = since) {
-      const shared = SharedPage.find(this.#router, subject, [least, since], { signal, timeoutMs: this.#timeoutMs });
+      const shared = SharedPage.find(this.#router, subject, [least, since], this.#restsUntilMsMax + 1_000, {
+        signal,
+        timeoutMs: this.#timeoutMs,
+      });
       if (shared === null) break;
       this.#call = shared;
+      this.#rest = shared.rest;
       const page = await shared.begin();
       if (page !== null && page.at >= since) return page;
       if (this.#isClosed) throw closed();
     }
-    const answer = this.#ask({
-      route: this.#route,
-      isWatch: true,
-      compose: (request, ms, epoch) => [
+    let restMs = 1_000 * Math.ceil(this.#restMs / 1_000);
+    const rest = (this.#rest = { untilMs: 0 });
+    const compose = (request: number, ms: number, epoch: number): WatchMessage => {
+      const allFlags = flags | (isDate ? RangeFlag.date : 0);
+      const plain: WatchMessage = [
         Tag.watch,
         request,
         ms,
@@ -254,11 +284,17 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
         end,
         since,
         this.#resume,
-        flags | (isDate ? RangeFlag.date : 0),
+        allFlags,
         line,
-      ],
-    });
-    if (mayShare) SharedPage.offer(this.#router, subject, since, answer);
+      ];
+      const message = restMs > 0 ? addNames(plain, { restMs }) : plain;
+      rest.untilMs = restMs > 0 ? this.#router.nowMs() + restMs : 0;
+      // A retry has to find out whether the range is available.
+      restMs = 0;
+      return message;
+    };
+    const answer = this.#ask({ route: this.#route, isWatch: true, compose });
+    if (mayShare) SharedPage.offer(this.#router, subject, since, rest, answer);
     return answer;
   }
 

@@ -66,6 +66,7 @@ export class Caller {
   readonly #outlet: Outlet;
   readonly #answerBytes = new ExpectedBytes(answerBytesAtFirst);
   readonly #asked = new TransientMap<number, Load>();
+  #wasUsed = false;
 
   constructor(options: CallerOptions) {
     const { session, after } = options;
@@ -101,7 +102,15 @@ export class Caller {
     return this.#lane.waitingSize + this.account.waiting;
   }
 
+  /** Whether the client has had other work than watches here since the last call. */
+  takeUse(): boolean {
+    const wasUsed = this.#wasUsed;
+    this.#wasUsed = false;
+    return wasUsed || this.#asked.size + this.account.commits > 0 || this.account.isHoldingBack();
+  }
+
   received(message: SessionMessage): void {
+    this.#wasUsed ||= message[0] !== Tag.watch;
     this.#options.meter?.received(message);
     if (message[0] === Tag.commit) this.#options.traced?.received(message);
     if (isQuestion(message)) this.#ask(message);

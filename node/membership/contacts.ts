@@ -3,9 +3,11 @@
  * sent something other than a broadcast. The others are distant. They get heartbeats, marks and claims less often,
  * because that traffic grows with the square of the cluster size.
  *
- * A node that waits for another has sent it a request or a vote. So no node ever waits for a distant one.
+ * A node that waits for another has sent it a request or a vote. So no node ever waits for a distant one. Scans for changes
+ * are the exception, because idle watches repeat them. They turn to other replicas without waiting for a failure to be detected.
  */
-import { Tag } from '../../client/wire/messages/messages.ts';
+import { fieldsOf } from '../../client/wire/messages/fields.ts';
+import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import { membersOf, type Topology } from './topology.ts';
 
 export interface ContactsOptions {
@@ -26,6 +28,9 @@ const routineTags: ReadonlySet<Tag> = new Set([
   Tag.clockIs,
   Tag.health,
   Tag.condition,
+  Tag.listen,
+  Tag.heard,
+  Tag.scanned,
 ]);
 
 export class Contacts {
@@ -50,8 +55,9 @@ export class Contacts {
     );
   }
 
-  sent(to: string, tag: Tag): void {
-    if (!routineTags.has(tag)) this.#addressed.add(to);
+  sent(to: string, message: Message): void {
+    if (this.#addressed.has(to) || routineTags.has(message[0])) return;
+    if (message[0] !== Tag.scan || fieldsOf(message).since === null) this.#addressed.add(to);
   }
 
   /** A node that has just connected may have missed messages. */

@@ -148,7 +148,7 @@ export class Peers implements Outbox, LevelListener {
     if (this.#isHoldingOutcomes && message[0] === Tag.decide) session.sendAlong(message);
     else session.send(message);
     this.#sent[message[0]] = (this.#sent[message[0]] ?? 0) + 1;
-    this.contacts.sent(to, message[0]);
+    this.contacts.sent(to, message);
     return true;
   }
 

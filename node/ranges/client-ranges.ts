@@ -39,7 +39,7 @@ export interface ClientRangesOptions extends IndexRowsOptions {
   readonly clock: Pick<HybridClock, 'wall' | 'wallMs' | 'lead'>;
   readonly scans: Pick<Scans, 'read' | 'verify' | 'pendingCount'>;
   readonly scanAnswers: Pick<ScanAnswers, 'holdsIn'>;
-  readonly watches: Pick<Watches, 'add' | 'count'>;
+  readonly watches: Pick<Watches, 'add' | 'count' | 'countOf'>;
   readonly horizon: Pick<Horizon, 'hold' | 'holdMs' | 'windowMs'>;
   readonly localReads: Pick<LocalReads, 'read'>;
   readonly expiry: Expirer;
@@ -54,6 +54,8 @@ export interface ClientRangesOptions extends IndexRowsOptions {
  * Under commit load, a bulk read uses pages of about a millisecond and pauses for a multiple of each page's duration.
  */
 const bulk = { rowsMax: 125, restFactor: 3, restMsMax: 15 } as const;
+/** A node that has its limit of watches still takes this many from each client. */
+const watchesPerClientMin = 64;
 const otherTimeline = [
   'history-gone',
   'that timestamp belongs to another timeline: the cluster was restored since, or is a different cluster',
@@ -153,16 +155,18 @@ export class ClientRanges {
     const since = this.#versionOf(wantedSince, flags);
     const rejection = this.#rejection(epoch, timeline, since);
     if (rejection !== null) return failed(...rejection);
+    if (watches.count >= limits.coordinatorReadsMax && watches.countOf(client) >= watchesPerClientMin)
+      return failed('overloaded', 'too many watches are waiting on this node');
     const range = { from, to, first, end };
     const deadlineAtMs = nowMs() + Math.min(deadlineMs, limits.deadlineMsMax);
     const withValues = (flags & RangeFlag.keysOnly) === 0;
     const done = this.#responder(client, request, false);
-    const admit = (start: () => void, refused: ScanFailed): void =>
+    const admit = (start: () => void, refused: ScanFailed, untilMs = deadlineAtMs): void =>
       client.reads.enter({
         tag: Tag.watch,
         request,
         parts: 1,
-        deadlineAtMs,
+        deadlineAtMs: untilMs,
         start,
         refuse: (refusal) => refused('overloaded', refusal[3]),
       });
@@ -175,11 +179,29 @@ export class ClientRanges {
     }
     const hint = (hints: unknown): void => done({ rows: noPackedRows, upTo: since, next: resume }, { hints });
     const hinted = (flags & RangeFlag.hints) === 0 ? undefined : hint;
+    const wanted = namesOf(message)['restMs'];
+    const restMs = typeof wanted === 'number' && wanted > 0 ? wanted : 0;
+    const asked = this.#options.timeline.current;
+    const isObsolete = (): boolean => !client.open || this.#options.timeline.current !== asked;
     scans.verify(
       since,
       range,
       deadlineAtMs,
-      () => watches.add({ range, since, resume, withValues, deadlineAtMs, done, failed, hinted, admit }),
+      () =>
+        watches.add({
+          client,
+          restMs,
+          isObsolete,
+          range,
+          since,
+          resume,
+          withValues,
+          deadlineAtMs,
+          done,
+          failed,
+          hinted,
+          admit,
+        }),
       failed,
     );
   }
@@ -202,8 +224,8 @@ export class ClientRanges {
   }
 
   #rejection(epoch: number, named: string | null, timestamp: number): readonly [ErrorCode, string] | null {
-    const { topology, clock, scans, watches, horizon, timeline } = this.#options;
-    if (scans.pendingCount + watches.count >= limits.coordinatorReadsMax)
+    const { topology, clock, scans, horizon, timeline } = this.#options;
+    if (scans.pendingCount >= limits.coordinatorReadsMax)
       return ['overloaded', 'too many reads are in progress on this node'];
     if (timeline.current === null) return ['not-ready', 'history is still initializing; retry shortly'];
     if (named !== null && named !== timeline.current) return otherTimeline;

@@ -28,23 +28,32 @@ interface Listener extends KeyRange {
   readonly node: string;
   readonly request: number;
   readonly since: Version;
+  readonly sinceMs: number;
   readonly untilMs: number;
+  /** The replica's count of changes when it began. */
+  readonly changesBefore: number;
   readonly wantsHints: boolean;
 }
 
 /** With more new values than this, the listener gets no hints. */
 const hintsMax = 8;
+const checkIntervalMs = 500;
+/** The next scan has to pass the changes of other ranges. A long wait ends before they are so many that they delay it. */
+const backlog = { changesMax: 5_000, waitMsMin: 1_000 } as const;
 
 export class Listeners {
   readonly #options: ListenersOptions;
   #listeners: Listener[] = [];
   /** The changes of this event-loop iteration. */
   readonly #changes: Note[] = [];
+  #changeCount = 0;
+  #checkedAtMs = 0;
 
   constructor(options: ListenersOptions) {
     const { store, defer, during } = options;
     this.#options = options;
     store.past.onChange = (change) => {
+      this.#changeCount++;
       if (this.#listeners.length > 0 && this.#changes.push(change) === 1) defer(() => during(() => this.#wake()));
     };
   }
@@ -53,7 +62,9 @@ export class Listeners {
     const [, request, waitMs, from, to, first, end, since] = message;
     const wantsHints = namesOf(message)['wantsHints'] === true;
     const { store, turnBudget, nowMs } = this.#options;
-    const listener = { node, request, from, to, first, end, since, untilMs: nowMs() + waitMs, wantsHints };
+    const [sinceMs, changesBefore] = [nowMs(), this.#changeCount];
+    const untilMs = sinceMs + waitMs;
+    const listener = { node, request, from, to, first, end, since, sinceMs, untilMs, changesBefore, wantsHints };
     const look = (): void => {
       const newest = store.versions.cold.read(
         () => newestIn(store, listener, since),
@@ -66,7 +77,20 @@ export class Listeners {
 
   tick(): void {
     const now = this.#options.nowMs();
-    this.#listeners = this.#listeners.filter(({ untilMs }) => now < untilMs);
+    if (now - this.#checkedAtMs < checkIntervalMs) return;
+    this.#checkedAtMs = now;
+    this.#listeners = this.#listeners.filter((listener) => {
+      const { sinceMs, untilMs, changesBefore } = listener;
+      // The other node ends its wait at one of its own checks.
+      if (now >= untilMs + checkIntervalMs) return false;
+      const isBehind = now - sinceMs >= backlog.waitMsMin && this.#changeCount - changesBefore > backlog.changesMax;
+      return !isBehind || now >= untilMs || !this.#notifies(listener, this.#options.store.past.history.latest);
+    });
+  }
+
+  /** A new incarnation of the peer may reuse the request numbers. */
+  peerDown(peer: string): void {
+    this.#listeners = this.#listeners.filter(({ node }) => node !== peer);
   }
 
   #wake(): void {

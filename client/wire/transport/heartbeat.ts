@@ -11,6 +11,7 @@ import { limits } from '../limits.ts';
 import { DelayEstimate, lagOf } from './delay-estimate.ts';
 import { Liveness } from './liveness.ts';
 import type { LivenessOptions } from './liveness.ts';
+import type { SharedTimer } from './shared-timer.ts';
 import type { TunedValue } from '../messages/tuning.ts';
 
 export interface HeartbeatOptions extends LivenessOptions {
@@ -18,9 +19,14 @@ export interface HeartbeatOptions extends LivenessOptions {
   readonly suspicionThreshold: number;
   /** Asked before each heartbeat. While nobody waits for the peer, and it has answered all so far, most are left out. */
   readonly mayRest?: () => boolean;
+  /** Default: 10. */
+  readonly intervalsPerBeatAtRest?: number;
+  /** Used at rest. It must have the heartbeats' interval. */
+  readonly restTimer?: SharedTimer;
 }
 
-const intervalsPerBeatAtRest = 10;
+/** A new session needs this many heartbeats to measure its distance. */
+const beatsBeforeRest = 10;
 /** A peer that keeps talking but answers no heartbeat must not fill the memory. */
 const unansweredMax = 1_024;
 
@@ -33,7 +39,8 @@ export class Heartbeat {
   readonly #unanswered: number[] = [];
   /** The total time by which this process was late for its heartbeats. */
   pausedMs = 0;
-  #timerSetAtMs = 0;
+  #timerSetForMs = 0;
+  #isResting = false;
   readonly #environment: Environment;
   readonly #connection: Pick<Connection, 'receivedBytes'>;
   readonly #options: HeartbeatOptions;
@@ -138,13 +145,13 @@ export class Heartbeat {
   readonly #onDue = (): void => {
     const nowMs = this.#environment.clock.monotonicMs();
     this.#excuseOwnPause(nowMs);
-    this.lagMs = lagOf(nowMs - this.#timerSetAtMs - this.#options.heartbeatIntervalMs);
+    this.lagMs = lagOf(nowMs - this.#timerSetForMs);
     if (this.#isFrameArriving()) {
       this.#liveness.heard(nowMs);
       // The peer's heartbeats wait behind that frame and get no answers, so it needs ours, even at rest.
       this.#intervals = 0;
     }
-    const phi = this.#liveness.phi(nowMs);
+    const phi = this.#isResting ? 0 : this.#liveness.phi(nowMs);
     if (phi >= this.#options.suspicionThreshold) return this.#suspect(`no sign of life for ${Math.round(this.#liveness.silenceMs(nowMs))} ms (phi ${phi.toFixed(1)})`);
     this.#next(nowMs);
   };
@@ -157,13 +164,22 @@ export class Heartbeat {
   }
 
   #next(nowMs: number): void {
-    this.#timerSetAtMs = nowMs;
-    this.#dueMs = nowMs + this.#options.heartbeatIntervalMs;
-    this.#timer = this.#environment.after(this.#options.heartbeatIntervalMs, this.#onDue);
-    const isSpare = this.#intervals++ % intervalsPerBeatAtRest !== 0 && this.#answered === this.#sent;
-    // Who is not asked is not silent. So the rhythm that is learnt stays the quick one, by which the next heartbeat is judged.
-    if (isSpare && this.#options.mayRest?.() === true) this.#liveness.excuse(this.#options.heartbeatIntervalMs);
+    const { heartbeatIntervalMs, intervalsPerBeatAtRest = 10, restTimer, mayRest } = this.#options;
+    const isSpare = this.#intervals++ % intervalsPerBeatAtRest !== 0 && this.#sent >= beatsBeforeRest && this.#isAnswering;
+    this.#isResting = mayRest?.() === true && isSpare;
+    const shared = this.#isResting ? restTimer?.add(this.#onDue) : undefined;
+    this.#timer = shared ?? this.#environment.after(heartbeatIntervalMs, this.#onDue);
+    this.#timerSetForMs = this.#dueMs = Math.max(nowMs, shared?.dueMs ?? nowMs + heartbeatIntervalMs);
+    // A peer that is not asked is not silent. So the learned rhythm stays the quick one, by which the next heartbeat is judged.
+    if (this.#isResting) this.#liveness.excuse(this.#dueMs - nowMs);
     else this.#send(nowMs);
+  }
+
+  /** No answer is overdue. On a long link, one is always on its way. */
+  get #isAnswering(): boolean {
+    if (this.#answered === this.#sent) return true;
+    const [distanceMs] = this.distance.bounds;
+    return this.unansweredMs < distanceMs && distanceMs < this.#options.acceptablePauseMs;
   }
 
   #send(nowMs: number): void {

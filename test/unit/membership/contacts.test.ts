@@ -29,8 +29,8 @@ it('a node counts as close for three seconds after it connects or is sent a non-
   const { clock, contacts } = open(6, 2);
   const distant = (): string[] => ['n1', 'n2', 'n3', 'n4'].filter((node) => contacts.isDistant(node));
   contacts.met('n2');
-  contacts.sent('n3', Tag.vote);
-  for (const tag of [Tag.marks, Tag.claims]) contacts.sent('n4', tag);
+  contacts.sent('n3', [Tag.vote]);
+  for (const tag of [Tag.marks, Tag.claims]) contacts.sent('n4', [tag]);
   expect(distant()).toEqual(['n4']);
   clock.nowMs = 2_999;
   expect(distant()).toEqual(['n4']);
@@ -56,6 +56,6 @@ it('marks go to close nodes at once, and to distant ones later, once', () => {
       .map(([to]) => to)
       .join();
   };
-  contacts.sent('n3', Tag.prepare);
+  contacts.sent('n3', [Tag.prepare]);
   expect([toldIn(1), toldIn(28), toldIn(1), toldIn(60)]).toEqual(['n1,n3', '', 'n2,n4,n5,n6', '']);
 });

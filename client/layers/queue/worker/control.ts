@@ -8,8 +8,8 @@ import type { Place, QueueLimit, Settings } from '../rows/rows.ts';
 import { Scheduler } from './scheduler.ts';
 import type { StoredSchedule } from '../producer/schedules.ts';
 
-/** Nodes answer an idle watch this often anyway. */
-const heartbeatMs = 1_000;
+/** The cluster's time is read at most this often. */
+const readIntervalMs = 1_000;
 /** A smaller difference between two readings of the time is not a step of the clocks. */
 const stepMs = 500;
 const noticesPerTransaction = 500;
@@ -73,10 +73,12 @@ export class Control {
     this.limiter.observe();
     this.#noticeStep();
     this.#onChange(true);
-    for await (const { changes, version } of db.watch(keys.control(), { from: list.at, heartbeatMs })) {
+    const watch = db.watch(keys.control(), { from: list.at, heartbeatMs: 1 });
+    watch.hasLazyHeartbeats = true;
+    for await (const { changes, version } of watch) {
       for (const change of changes) this.#apply(change);
       if (changes.length > 0) this.#onChange(changes.some(({ key, deleted }) => deleted && key[1] === 'lease'));
-      await this.#checkTime(version);
+      watch.hasLazyHeartbeats = await this.#checkTime(version);
       if (this.#noticeStep()) this.#onChange(false);
     }
   }
@@ -97,16 +99,18 @@ export class Control {
     if (kind === 'schedule') this.#scheduler.observe(name as string, value as StoredSchedule | undefined);
   }
 
-  /** A watch can lag, so its timestamp is only a reason to ask for the time. */
-  async #checkTime(version: number): Promise<void> {
+  /** A watch can lag, so its timestamp is only a reason to ask for the time. Resolves to whether it was as expected. */
+  async #checkTime(version: number): Promise<boolean> {
     const { db, keys, clock, router } = this.#consumer;
     const differences = [wallMsOf(version) - clock.nowMs, router.wallMsAt(version) - clock.reportedMs];
-    if (differences.some((ms) => Math.abs(ms) > stepMs) && router.nowMs() - this.#readAtMs >= heartbeatMs) {
+    if (differences.every((ms) => Math.abs(ms) <= stepMs)) return true;
+    if (router.nowMs() - this.#readAtMs >= readIntervalMs) {
       this.#readAtMs = router.nowMs();
       const list = db.list(keys.control('settings'), { keysOnly: true });
       await list.toArray();
       clock.observe(list.at);
     }
+    return false;
   }
 
   #noticeStep(): boolean {

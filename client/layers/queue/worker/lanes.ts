@@ -37,7 +37,7 @@ const reportedMax = 8;
 const probeIntervalMs = 250;
 /** A probe looks back this far, below the floors, for messages whose commits overtook each other. */
 const probeOverlapMs = 2_000;
-/** Nodes answer an idle watch every second. One that has not advanced for this long has stalled. */
+/** Nodes answer a watch every second, unless it rests. One that has not advanced for this long has stalled. */
 const stalledMs = 2_000;
 const pollIntervalMs = 500;
 const sweepIntervalMs = 500;
@@ -53,7 +53,7 @@ export class Lanes {
   readonly #maySweep: Wakeup;
   readonly #searches: Record<'floor' | 'start', LaneSearch>;
   /** Undefined while the worker has closed it because of a backlog. */
-  #currentWatch: { readonly cursor: string | undefined } | undefined;
+  #currentWatch: { readonly cursor: string | undefined; readonly isResting: boolean } | undefined;
   #isWatching = true;
   /** The cluster's time up to which the watch or a probe has seen new messages. */
   #coveredUntilMs = Infinity;
@@ -205,7 +205,11 @@ export class Lanes {
   async #pollIfStalled(): Promise<void> {
     const cursor = this.#currentWatch?.cursor;
     await this.#consumer.sleep(stalledMs);
-    while (this.#currentWatch !== undefined && this.#currentWatch.cursor === cursor && !this.#consumer.hasEnded) {
+    while (
+      this.#currentWatch?.isResting === false &&
+      this.#currentWatch.cursor === cursor &&
+      !this.#consumer.hasEnded
+    ) {
       await this.#probe('floor');
       this.#sweepWanted.notify();
       await this.#consumer.sleep(pollIntervalMs);
