@@ -84,6 +84,10 @@ export class RealLogFile implements LogFile {
     else this.#begin(write);
   }
 
+  hasFailed(): boolean {
+    return this.#error !== null;
+  }
+
   close(): void {
     if (this.#closedIncarnations) return;
     this.#closedIncarnations = true;

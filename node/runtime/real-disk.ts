@@ -83,7 +83,10 @@ export class RealDisk implements Disk {
       return why === null ? undefined : new Error(why);
     };
     // Checked after the write, so that nothing is acknowledged that began after a deletion.
-    return { write: (position, chunks, done) => file.write(position, chunks, (error) => done(error ?? loss())), close: () => file.close() };
+    return {
+      write: (position, chunks, done) => file.write(position, chunks, (error) => done(error ?? loss())),
+      hasFailed: () => file.hasFailed(), close: () => file.close(),
+    };
   }
 
   renameLog(from: string, to: string): void {

@@ -200,6 +200,8 @@ export interface LogFile {
    * change the chunks once it has ended.
    */
   write(position: number, chunks: readonly Uint8Array[], done: (error?: Error) => void): void;
+  /** Filling the file or a write has failed, so every further write would. */
+  hasFailed?(): boolean;
   close(): void;
 }
 

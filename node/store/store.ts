@@ -408,6 +408,7 @@ export class Store {
       runtime,
       options: this.#options,
       owner: this.#owner,
+      lastFlushMs: () => this.diskHealth.writes.lastFlushMs,
       parts: {
         versions: this.#versions, past: this.past, journal: this.#journal, syncState: this.#syncState,
         write: (puts, done) => this.#opened.tableWriter.write(puts, done),

@@ -15,11 +15,18 @@ const pausePerSlice = 9;
 const pauseMsMax = 500;
 /** The checkpoint has ended when half of what there was until the next one is left, of time and of room. */
 const margin = 2;
+/**
+ * Flushes of the journal queue behind a slice. After a slow flush, a checkpoint therefore begins with a small share of the usual
+ * slice, and doubles it while that adds little to the time of its quickest write. A disk that only has a long latency soon gets whole slices.
+ */
+const smallSlices = { afterFlushMs: 40, shareMin: 1 / 128, extraMs: 100 } as const;
 
 export class CheckpointPacing {
   readonly #runtime: Pick<Runtime, 'clock' | 'after'>;
   readonly #intervalMs: number;
   readonly #filled: () => number;
+  #sliceShare = 1;
+  #quickestSliceMs = Infinity;
   #isUrgent = false;
   #beganAtMs = 0;
   #sliceBeganAtMs = 0;
@@ -32,8 +39,15 @@ export class CheckpointPacing {
     this.#filled = filled;
   }
 
+  /** The share of the usual size that the next slice should have. */
+  get sliceShare(): number {
+    return this.#sliceShare;
+  }
+
   /** A checkpoint begins. If it is urgent there are no pauses. */
-  begin(isUrgent: boolean): void {
+  begin(isUrgent: boolean, lastFlushMs = 0): void {
+    this.#sliceShare = !isUrgent && lastFlushMs > smallSlices.afterFlushMs ? smallSlices.shareMin : 1;
+    this.#quickestSliceMs = Infinity;
     this.#isUrgent = isUrgent;
     this.#beganAtMs = this.#runtime.clock.monotonicMs();
     this.#sliceBeganAtMs = this.#beganAtMs;
@@ -42,6 +56,7 @@ export class CheckpointPacing {
   /** A slice is written, and with it this share of the checkpoint. Runs the action when it is time for the next one. */
   pause(written: number, next: () => void): void {
     const nowMs = this.#runtime.clock.monotonicMs();
+    if (this.#sliceShare < 1) this.#resizeSlices(nowMs - this.#sliceBeganAtMs);
     const aheadMs = this.#beganAtMs + (written * this.#intervalMs) / margin - nowMs;
     const pauseMs = Math.min(pauseMsMax, aheadMs, pausePerSlice * (nowMs - this.#sliceBeganAtMs));
     const goOn = (): void => {
@@ -51,6 +66,12 @@ export class CheckpointPacing {
     };
     if (this.#isUrgent || pauseMs <= 0 || written >= 1 || written < margin * this.#filled()) goOn();
     else this.#pause = { timer: this.#runtime.after(pauseMs, goOn), next: goOn };
+  }
+
+  #resizeSlices(tookMs: number): void {
+    this.#quickestSliceMs = Math.min(this.#quickestSliceMs, tookMs);
+    const mayGrow = this.#isUrgent || tookMs < 2 * this.#quickestSliceMs + smallSlices.extraMs;
+    this.#sliceShare = Math.max(smallSlices.shareMin, this.#sliceShare * (mayGrow ? 2 : 0.5));
   }
 
   /** Somebody waits for the end of this checkpoint. */

@@ -18,6 +18,7 @@ export interface CheckpointsEnvironment {
   readonly label: () => Rest['label'];
   /** No new work is taken in before this one ends. */
   readonly isFull: () => boolean;
+  readonly lastFlushMs: () => number;
   /** Blocks reach the table without a checkpoint. None begins while this schedule is held. */
   readonly whenBlocksWritten: (action: () => void) => void;
   /** One has ended: there is room again. */
@@ -68,7 +69,8 @@ export class CheckpointSchedule {
     this.#spread = new CheckpointPacing(runtime, checkpointIntervalMs, () => (environment.isFull() ? 1 : this.#filled));
     this.#postponement = new Postponement(environment.options);
     const pause = (written: number, next: () => void): void => this.#spread.pause(written, next);
-    this.#parts = { ...parts, sliceKeys: checkpointSliceKeys, scratch: new Scratch(), pause };
+    const sliceKeys = (): number => Math.ceil(checkpointSliceKeys * this.#spread.sliceShare);
+    this.#parts = { ...parts, sliceKeys, scratch: new Scratch(), pause };
   }
 
   /** Once the store is open. */
@@ -200,7 +202,7 @@ export class CheckpointSchedule {
     this.#postponement.reset(this.#beganAtMs);
     this.#timer?.cancel();
     const whenAtRest = this.#whenAtRest.splice(0);
-    this.#spread.begin(this.#isEnding || this.#isHurried);
+    this.#spread.begin(this.#isEnding || this.#isHurried, this.#environment.lastFlushMs());
     this.#isHurried = false;
     takeCheckpoint(this.#parts, owner, (rows) => {
       this.#checkpoints++;

@@ -40,7 +40,7 @@ export interface CheckpointParts {
   readonly past: Pick<Mvcc, 'freeze' | 'filled' | 'isDue'>;
   readonly journal: Journal;
   readonly syncState: SyncState;
-  readonly sliceKeys: number;
+  readonly sliceKeys: () => number;
   /** Holds the rows of one write at a time. */
   readonly scratch: Scratch;
   /** Writes to the table, as often as it takes until that is durable. */
@@ -67,7 +67,7 @@ const emptySlice = (): Slice => ({ puts: [], entries: [], count: 0, rowBytes: 0 
 export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done: (rows: number) => void): void {
   const { journal, versions: { overlay, heads, digests, tableDigests } } = parts;
   const first = journal.segment;
-  const side = parts.past.freeze(parts.scratch.allocate);
+  const side = parts.past.freeze(parts.scratch.allocate, parts.sliceKeys);
   const frozen = overlay.freeze();
   const state = owner.persist();
   if (journal.oldest < first) for (const record of owner.carry(first)) journal.append(record);
@@ -127,7 +127,7 @@ function* slicesOf(parts: CheckpointParts, frozen: Generation, state: readonly [
     slice = yield* addBranch(parts, slice, written);
   }
   for (const [partition, collected] of frozen.collected) {
-    if (slice.puts.length >= 2 * sliceKeys) {
+    if (slice.puts.length >= 2 * sliceKeys()) {
       yield slice;
       slice = emptySlice();
     }
@@ -136,14 +136,14 @@ function* slicesOf(parts: CheckpointParts, frozen: Generation, state: readonly [
   }
   for (const entries of removed) slice = yield* addBranch(parts, slice, entries);
   for (const list of frozen.obsoleteLists) {
-    if (slice.puts.length >= 2 * sliceKeys) {
+    if (slice.puts.length >= 2 * sliceKeys()) {
       yield slice;
       slice = emptySlice();
     }
     slice.puts.push([Buffer.from(list, 'latin1'), null]);
   }
   for (const [suffix, value] of state) {
-    if (slice.puts.length >= 2 * sliceKeys) {
+    if (slice.puts.length >= 2 * sliceKeys()) {
       yield slice;
       slice = emptySlice();
     }
@@ -166,7 +166,7 @@ function entriesOf(frozen: Generation, place: number): [written: OverlayEntry[],
 
 /** Adds entries of one branch. Yields the slices that fill up, and returns the one that is open. */
 function* addBranch(parts: CheckpointParts, open: Slice, entries: readonly OverlayEntry[]): Generator<Slice, Slice> {
-  const isFull = ({ entries: rows, rowBytes }: Slice): boolean => rows.length >= parts.sliceKeys || rowBytes >= sliceBytesMax;
+  const isFull = ({ entries: rows, rowBytes }: Slice): boolean => rows.length >= parts.sliceKeys() || rowBytes >= sliceBytesMax;
   let current = open;
   for (let at = 0; at < entries.length; at++) {
     if (isFull(current)) {

@@ -218,7 +218,7 @@ export class History {
    * Runs before the checkpoint's data rows, which overwrite the replaced versions. Calls `met` for each of those. Buffers
    * from `allocate` are needed only until the next step is written.
    */
-  *write(workPerStep: number, allocate: Allocate, met: (note: Note, value: Value) => void): Generator<Step> {
+  *write(workPerStep: () => number, allocate: Allocate, met: (note: Note, value: Value) => void): Generator<Step> {
     const frozen = this.#frozen as Recent;
     const writer = new RunWriter(this.#nextRun, frozen.replaced.length, allocate);
     let [done, bytes] = [0, 0];
@@ -229,10 +229,10 @@ export class History {
     };
     for (const note of frozen.changesAfter(0)) {
       writer.add(0, note, note.value);
-      if ((done += work.change) >= workPerStep) yield step();
+      if ((done += work.change) >= workPerStep()) yield step();
     }
     const { cold } = this.#options.versions;
-    const isFull = (): boolean => done >= workPerStep || writer.bytes - bytes >= stepBytesMax;
+    const isFull = (): boolean => done >= workPerStep() || writer.bytes - bytes >= stepBytesMax;
     for (const notes of inGroups(frozen.replaced)) {
       let next = 0;
       const add = (note: Note): void => {

@@ -246,17 +246,17 @@ export class Mvcc implements VersionListener {
   }
 
   /** Call in the event-loop iteration in which the overlay is frozen. */
-  freeze(allocate: Allocate): SideWork | null {
+  freeze(allocate: Allocate, sliceKeys: () => number): SideWork | null {
     if (!this.isKept) return null;
     this.deleted.freeze();
     const work = this.history.freeze() + this.index.freeze() + this.due.freeze();
-    return { work, before: this.#before(this.#progress as Progress, allocate), after: this.#after() };
+    return { work, before: this.#before(this.#progress as Progress, allocate, sliceKeys), after: this.#after() };
   }
 
-  *#before(progress: Progress, allocate: Allocate): Generator<Step> {
+  *#before(progress: Progress, allocate: Allocate, sliceKeys: () => number): Generator<Step> {
     const { format, checkpointSliceKeys } = this.#options;
     yield { puts: [...format.begin('history'), ...this.deleted.putsBefore()], work: 0 };
-    yield* this.history.write(checkpointSliceKeys, allocate, ({ key, version }, value) => {
+    yield* this.history.write(sliceKeys, allocate, ({ key, version }, value) => {
       const due = dueOf(key, version, value);
       if (due !== null) this.due.remove(due);
     });

@@ -33,13 +33,18 @@ interface File {
   readonly fileBytes: number;
 }
 
+interface Spare extends File {
+  /** Of a new file, which may still be filling with zeros. */
+  readonly log?: LogFile;
+}
+
 export class Segments {
   readonly #disk: Disk;
   readonly #segmentBytes: number;
   readonly #busySparesMax: number;
   /** Segments that are not written any more and whose records may still be needed, oldest first; blocks count up to `end`. */
   readonly #closed: (File & { readonly end: number })[] = [];
-  readonly #spares: File[] = [];
+  readonly #spares: Spare[] = [];
   /** Files that are to be removed, as soon as the disk lets us. */
   readonly #doomed = new Set<string>();
   #sequence: number;
@@ -106,13 +111,13 @@ export class Segments {
       if (this.#doomed.size > doomedMax) throw error;
     }
     const fileBytes = Math.max(this.#segmentBytes, blockBytes);
-    const spare = this.#spares.shift();
+    const spare = this.#takeSpare();
     this.#sequence = spare?.sequence ?? this.#free++;
     invariant(this.#sequence > this.#follows.sequence || this.#follows.offset === 0, 'the journal goes on in a segment before its end');
     const name = segmentName(this.#sequence);
     try {
-      if (spare !== undefined && spare.fileBytes !== fileBytes) this.#disk.removeLog(name);
-      this.#current = { log: this.#disk.openLog(name, fileBytes), fileBytes };
+      if (spare !== undefined && spare.log === undefined && spare.fileBytes !== fileBytes) this.#disk.removeLog(name);
+      this.#current = { log: spare?.log ?? this.#disk.openLog(name, fileBytes), fileBytes };
     } catch (error) {
       this.#doomed.add(name);
       this.#sequence++;
@@ -130,6 +135,7 @@ export class Segments {
       if (error === undefined) this.#offset = end;
       done(error);
     });
+    if (2 * this.#offset < this.#segmentBytes && 2 * end >= this.#segmentBytes) this.#prepareSpare();
   }
 
   /** The last write failed: nothing is written to this file any more. */
@@ -140,7 +146,9 @@ export class Segments {
   /** No write may be under way. Goes on in a new file, and has the present ones removed instead of used again. */
   retireFiles(): void {
     this.abandon();
-    for (const { sequence } of this.#spares.splice(0)) this.#doomed.add(segmentName(sequence));
+    // A new file holds no data, and cannot be removed while it fills.
+    const kept = this.#spares[0]?.log === undefined ? 0 : 1;
+    for (const { sequence } of this.#spares.splice(kept)) this.#doomed.add(segmentName(sequence));
     this.#closed.forEach((file, i) => (this.#closed[i] = { ...file, fileBytes: 0 }));
   }
 
@@ -171,6 +179,27 @@ export class Segments {
 
   close(): void {
     this.#current?.log.close();
+    this.#spares[0]?.log?.close();
+  }
+
+  /** On a slow disk, filling a file takes seconds. If that began only when it is needed, all replicas would stop voting together. */
+  #prepareSpare(): void {
+    if (this.#spares.length > 0 || this.#doomed.size > 0) return;
+    const [sequence, fileBytes] = [this.#free++, this.#segmentBytes];
+    try {
+      this.#spares.push({ sequence, fileBytes, log: this.#disk.openLog(segmentName(sequence), fileBytes) });
+    } catch {
+      // `reserve` reports the error if it is still there when the file is needed.
+      this.#doomed.add(segmentName(sequence));
+    }
+  }
+
+  #takeSpare(): Spare | undefined {
+    const spare = this.#spares.shift();
+    if (spare?.log?.hasFailed?.() !== true) return spare;
+    spare.log.close();
+    this.#doomed.add(segmentName(spare.sequence));
+    return this.#spares.shift();
   }
 
   #leave(fileBytes: number): void {

@@ -58,6 +58,10 @@ export class SimLogFile implements LogFile {
     else this.#begin(write);
   }
 
+  hasFailed(): boolean {
+    return this.#error !== null;
+  }
+
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

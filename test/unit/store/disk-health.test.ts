@@ -123,7 +123,7 @@ describe('a journal that the disk refuses', () => {
     fail(runtime, prefix(0.7));
     append(opened, 2, [], 1_500);
     runtime.settle();
-    const name = runtime.disk.logs().at(-1) as string;
+    const name = runtime.disk.logs().findLast((each) => runtime.disk.readLog(each).includes('DTPJ')) as string;
     const left = Buffer.from(runtime.store.logs.get(name) as Buffer);
     let most = 0;
     for (let i = 0; i < 100; i++) {

@@ -46,7 +46,7 @@ export const storingBugs: readonly PlantedBug[] = [
     patches: [{
       module: checkpoint,
       find: 'const $state = $owner.persist();',
-      where: ['const $side = $parts.past.freeze($allocate);'],
+      where: ['const $side = $parts.past.freeze($allocate, $sliceKeys);'],
       replace: '$parts.versions.overlay.drop(); const $state = $owner.persist();',
     }],
   },

@@ -318,7 +318,8 @@ describe('a damaged journal', () => {
 
   it('is reported when the first block of the last segment is bad and others follow', () => {
     const { disk, names } = written();
-    expect(caught(() => openStore(flipped(disk, names.at(-1) as string, 10))).details).toMatchObject({ segment: names.at(-1), offset: 0 });
+    const last = names.findLast((name) => disk.logs.get(name)?.includes('DTPJ')) as string;
+    expect(caught(() => openStore(flipped(disk, last, 10))).details).toMatchObject({ segment: last, offset: 0 });
   });
 
   it('is reported when it ends before a point that a checkpoint knew to be durable', () => {
