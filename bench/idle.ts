@@ -1,10 +1,9 @@
 /** `npm run bench -- idle`: the processor time that real nodes spend on clients that wait. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type * as Client from '../client/index.ts';
+import { connect, queue, workflow, type Database } from '../client/index.ts';
 import { whole, words } from './options.ts';
 import { say, table } from './report/table.ts';
-import { clientIn } from './runner/builds.ts';
 import { benchmark, type BenchmarkRun } from './runner/command.ts';
 import { callTimeoutMs, Stage } from './runner/stage.ts';
 import { processorMs, processorMsWith } from './usage.ts';
@@ -17,7 +16,6 @@ interface Options {
   readonly count: number;
   readonly seconds: number;
   readonly calmSeconds: number;
-  readonly checkout?: string;
 }
 
 /** Shares of one core. */
@@ -29,14 +27,13 @@ interface Usage {
 
 const coreShareGoal = 0.1;
 
-async function usageOf(kind: Kind, { count, seconds, calmSeconds, checkout }: Options): Promise<Usage> {
+async function usageOf(kind: Kind, { count, seconds, calmSeconds }: Options): Promise<Usage> {
   await using stage = new Stage();
-  const { cluster, db } = await stage.site({ checkout });
-  const { connect, queue, workflow } = (await clientIn(checkout)) as typeof Client;
+  const { cluster, db } = await stage.site();
   const flow = workflow('idle', () => Promise.resolve());
   const errors: unknown[] = [];
   const onError = (error: unknown): void => void errors.push(error);
-  const clients: Client.Database[] = [];
+  const clients: Database[] = [];
   const start: Record<Kind, (i: number) => unknown> = {
     nothing: () => {},
     clients: async () => clients.push(stage.own(await connect({ nodes: cluster.urls, timeoutMs: callTimeoutMs }))),
@@ -80,6 +77,5 @@ export function registerIdle(command: Command): void {
     .option('--kind <names>', 'what waits', words(kinds), kinds)
     .option('--count <n>', 'how many of them', whole(1, 100_000), 1_000)
     .option('--calm-seconds <n>', 'pause before each measurement', whole(0, 600), 15)
-    .option('--seconds <n>', 'duration of each measurement', whole(1, 600), 30)
-    .option('--checkout <path>', 'use the nodes and the client of another built checkout');
+    .option('--seconds <n>', 'duration of each measurement', whole(1, 600), 30);
 }

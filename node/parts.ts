@@ -333,7 +333,7 @@ function servantsOf(
   const admission: Admission = new Admission({
     ...common, ...timing, wallMs: () => runtime.clock.wallMs(), distanceMs: () => peers.slowParts.farthestMs,
     roundTripMs: () => peers.slowParts.majorityMs, trafficBytes: () => peers.sentBytesPerLink + store.stats.journalBytesWritten,
-    flushMs: () => store.diskHealth.flush.bounds[0],
+    flushMs: () => store.diskHealth.flush.bounds,
     linkQueueMs: () => Math.max(0, ...topology.active.map(common.queueMs)), isSaturated: () => loadReport.isSaturated,
   });
   const loadReport = new LoadReport({

@@ -76,7 +76,14 @@ async function* real(name: 'dtp-cluster' | 'etcd', options: Options): AsyncGener
   };
   const flooders = await Promise.all(Array.from({ length: options.clients }, newClient));
   const flood = (): Promise<unknown> => (flooders[keys % flooders.length] as Call)();
-  const subject = { nowMs: () => performance.now(), sleep, timeoutMs, flood, light: await newClient() };
+  const subject = {
+    nowMs: () => performance.now(),
+    sleep,
+    timeoutMs,
+    flood,
+    floodingClients: options.clients,
+    light: await newClient(),
+  };
   yield { chart: '3 real nodes, put', name, ...(await curveOf(subject, percent, options)) };
 }
 

@@ -117,6 +117,7 @@ export async function inSimulation<T>(setup: Setup, measure: (subject: Simulated
       world,
       lightClient,
       floodClients,
+      floodingClients: clients,
       timeoutMs,
       nowMs: () => world.nowMs,
       sleep: (ms) => driver.sleep(ms),

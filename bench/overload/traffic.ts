@@ -8,6 +8,7 @@ export interface Subject {
   /** The same operation from the clients that flood, and from a light client. */
   readonly flood: Call;
   readonly light: Call;
+  readonly floodingClients: number;
   readonly timeoutMs: number;
 }
 
@@ -102,7 +103,8 @@ export async function measureLoad(subject: Subject, capacity: number, load: numb
   const beganMs = nowMs();
   const [during, beside] = await Promise.all([
     offer(subject, flood, load * capacity, forMs),
-    offer(subject, light, Math.min(20, capacity / 20), forMs),
+    // The light client asks for less than its fair share.
+    offer(subject, light, Math.min(20, capacity / Math.max(20, 2 * subject.floodingClients)), forMs),
   ]);
   const endMs = nowMs();
   const after = await offer(subject, flood, capacity / 2, load < 1 ? 0 : recoveryGoalMs(timeoutMs) + 1_000);

@@ -73,6 +73,7 @@ const underWayBytesMax = 16 * 1_024 * 1_024;
 const valueBytesAtFirst = underWayBytesMax / 64;
 /** Of those whose answers may have some hundred kilobytes. */
 const questionsMax = 32;
+const unreadWatchesMax = 64;
 /** What may wait, in bytes or in requests: its turn would hardly come before its deadline, and meanwhile it takes memory. */
 const waitingBytesMax = 2 ** 30;
 const waitingRequestsMax = 2 ** 20;
@@ -119,7 +120,7 @@ export class Request extends Paced {
   }
 }
 
-type Lanes = Readonly<Record<'small' | 'large' | 'reads' | 'pages' | 'questions' | 'others', Lane>>;
+type Lanes = Readonly<Record<'small' | 'large' | 'reads' | 'pages' | 'questions' | 'watches' | 'others', Lane>>;
 
 export class Peer {
   readonly id: string;
@@ -350,7 +351,8 @@ export class Peer {
     for (const exchange of exchanges) exchange?.lost();
   }
 
-  #laneOf({ kind, size, call, orderKey }: Question): Lane {
+  #laneOf({ kind, size, call, orderKey, isHeldOpen }: Question): Lane {
+    if (isHeldOpen === true) return this.#lanes.watches;
     const { small, large, reads, pages, questions, others } = this.#lanes;
     if (small.queue.hasWriteOf(orderKey)) return small;
     if (large.queue.hasWriteOf(orderKey)) return large;
@@ -419,8 +421,8 @@ export class Peer {
 
 function newLanes(): Lanes {
   return {
-    small: new Lane(underWayBytesMax, true), large: new Lane(underWayBytesMax, true),
+    small: new Lane(underWayBytesMax, 'commits'), large: new Lane(underWayBytesMax, 'commits'),
     reads: new Lane(underWayBytesMax / valueBytesAtFirst), questions: new Lane(questionsMax),
-    pages: new Lane(questionsMax), others: new Lane(Number.POSITIVE_INFINITY),
+    pages: new Lane(questionsMax), watches: new Lane(unreadWatchesMax, 'held-open'), others: new Lane(Number.POSITIVE_INFINITY),
   };
 }

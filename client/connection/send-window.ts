@@ -61,6 +61,8 @@ export abstract class Paced implements Queued {
 export class Lane {
   max: number;
   readonly isOfCommits: boolean;
+  /** Its requests stay unanswered for long, so they count only until the node has read them. */
+  readonly isHeldOpen: boolean;
   inFlight = 0;
   waitingSize = 0;
   /** The mean size of recent responses, per unit of a request's size. */
@@ -72,8 +74,9 @@ export class Lane {
     this.waitingSize -= request.size;
   });
 
-  constructor(max: number, isOfCommits = false) {
-    this.isOfCommits = isOfCommits;
+  constructor(max: number, kind?: 'commits' | 'held-open') {
+    this.isOfCommits = kind === 'commits';
+    this.isHeldOpen = kind === 'held-open';
     this.max = max;
   }
 
@@ -91,7 +94,10 @@ export class Lane {
 }
 
 export interface SendWindowOptions {
-  readonly session: Pick<Session, 'open' | 'whenHeard' | 'queuedAtPeer' | 'pausedMs' | 'distance' | 'lastRoundTripMs'>;
+  readonly session: Pick<
+    Session,
+    'open' | 'whenHeard' | 'queuedAtPeer' | 'pausedMs' | 'distance' | 'lastRoundTripMs' | 'unansweredMs'
+  >;
   /** The unanswered requests, the oldest first. */
   readonly sent: () => Iterable<Paced>;
   readonly clock: Environment['clock'];
@@ -102,10 +108,17 @@ export interface SendWindowOptions {
 const queueing = { share: 0.1, msMin: 50, msMax: 200 } as const;
 /** The time between two extra heartbeats while the node has a queue. */
 const pollMs = 20;
+/** A node that answers such a heartbeat late gets only this many further requests that it holds open. */
+const heldOpenPerLatePoll = 4;
 /** A node needs this long to refuse a request at its deadline. */
 const refusalMs = 100;
 /** With less time than this, an overloaded node may neither decide nor refuse a commit before the deadline. */
 const commitMsMin = refusalMs + 2 * queueing.msMax;
+/**
+ * A node that is silent for this long, beyond its distance, does not read. The window shrinks only with its answers, and until
+ * then many clients together could send more than it can read within a failure timeout. Only a light client goes on.
+ */
+const silence = { ms: 30, requestsMax: 8 } as const;
 
 export class SendWindow {
   readonly #options: SendWindowOptions;
@@ -116,6 +129,8 @@ export class SendWindow {
   /** The part of the window that commits occupy. */
   #commitCost = 0;
   #nowMs = 0;
+  #coveredCount = 0;
+  #answeredAtMs = 0;
   #advancedAtMs = Number.NEGATIVE_INFINITY;
   #isFull = false;
   #isServing = false;
@@ -134,7 +149,8 @@ export class SendWindow {
       request.state = 'hopeless';
       return;
     }
-    const hasRoom = call === undefined || (!this.#isFull && this.#window.hasRoomFor(request.cost));
+    const hasRoom =
+      call === undefined || (!this.#isFull && !this.#isNodeSilent && this.#window.hasRoomFor(request.cost));
     if (isUrgent || (hasRoom && lane.waitingSize === 0 && lane.hasRoomFor(request))) return this.#pass(request);
     const isFirst = lane.waitingSize === 0;
     request.state = 'waiting';
@@ -159,7 +175,7 @@ export class SendWindow {
     if (request.isSent && request.call !== undefined) lane.took(this.#nowMs - request.passedAtMs);
     if (state === 'waiting') lane.waitingSize -= size;
     if (state === 'passed') {
-      lane.inFlight -= size;
+      lane.inFlight = Math.max(0, lane.inFlight - size);
       this.#uncover(request);
     }
     if (this.#isFull ? state === 'passed' : lane.waitingSize > 0) this.#serve();
@@ -169,6 +185,12 @@ export class SendWindow {
   #isTooLate({ lane, call }: Paced): boolean {
     if (!lane.isOfCommits || call?.heldBackMs === undefined) return false;
     return call.deadlineAtMs - this.#nowMs < Math.min(commitMsMin, call.heldBackMs);
+  }
+
+  get #isNodeSilent(): boolean {
+    if (this.#coveredCount < silence.requestsMax) return false;
+    const limitMs = silence.ms + this.#window.distanceMs;
+    return this.#nowMs - this.#answeredAtMs > limitMs && this.#options.session.unansweredMs > limitMs;
   }
 
   #readClock(): void {
@@ -197,6 +219,7 @@ export class SendWindow {
     lane.inFlight += request.size;
     if (call !== undefined) {
       request.slot = this.#window.enter(request.cost);
+      this.#coveredCount++;
       request.passedAtMs = this.#nowMs;
       request.passedAtRunningMs = this.#runningMs;
       if (lane.isOfCommits) this.#commitCost += request.cost;
@@ -215,6 +238,8 @@ export class SendWindow {
     const counts = request.isSent && (isOfCommits || this.#commitCost < this.#window.limit / 4);
     this.#window.leave(request.slot, counts ? Math.max(0, this.#runningMs - request.passedAtRunningMs) : null);
     request.slot = null;
+    this.#coveredCount--;
+    if (request.isSent) this.#answeredAtMs = this.#nowMs;
   }
 
   #serve(): void {
@@ -228,13 +253,16 @@ export class SendWindow {
       this.#pass(request);
     }
     this.#isServing = false;
-    if (this.#isFull && !this.#isPolling) this.#poll();
+    if (this.#isPolling) return;
+    if (this.#isFull || this.#lanes.some(({ isHeldOpen, waitingSize }) => isHeldOpen && waitingSize > 0)) this.#poll();
   }
 
   /** Lanes take turns, but started calls go before new ones. */
   #next(): Paced | undefined {
     let fresh: Paced | undefined;
     let isReserved = false;
+    const isNodeSilent = this.#isNodeSilent;
+    if (isNodeSilent) this.#window.narrowToLoad();
     this.#isFull = false;
     for (const lane of this.#lanes) {
       const request = lane.queue.next(this.#nowMs, refusalMs + 2 * Math.max(lane.responseMs, this.#window.targetMs));
@@ -242,7 +270,8 @@ export class SendWindow {
       if (request.call === undefined) return request;
       const isStarted = request.call.pacing === 'started';
       const { cost, deadlineAtMs } = request;
-      if (!this.#window.hasRoomFor(cost) && !this.#window.widenFor(cost, deadlineAtMs - this.#nowMs)) {
+      const hasRoom = this.#window.hasRoomFor(cost) || this.#window.widenFor(cost, deadlineAtMs - this.#nowMs);
+      if (!hasRoom || isNodeSilent) {
         this.#isFull = true;
         isReserved ||= isStarted && request.cost <= windowBounds.min;
       } else if (isStarted) return request;
@@ -262,6 +291,9 @@ export class SendWindow {
     this.#isPolling = true;
     session.whenHeard(() => {
       this.#readClock();
+      const isPrompt = session.lastRoundTripMs - this.#window.distanceMs < queueing.msMin;
+      for (const lane of this.#lanes)
+        if (lane.isHeldOpen) lane.inFlight = isPrompt ? 0 : Math.max(0, lane.inFlight - heldOpenPerLatePoll);
       const unanswered = earlier.filter(({ slot }) => slot !== null);
       for (let i = 0; i < unanswered.length - session.queuedAtPeer; i++) this.#uncover(unanswered[i] as Paced);
       if (session.queuedAtPeer === 0 && earlier.length > 0) return resume();

@@ -6,7 +6,7 @@
 import { addNames } from '../../client/wire/messages/fields.ts';
 import { Tag, type Failed } from '../../client/wire/messages/messages.ts';
 import type { TunedValue } from '../../client/wire/messages/tuning.ts';
-import { isMuchSlower } from '../../client/wire/transport/delay-estimate.ts';
+import { isMuchSlower, type Delay } from '../../client/wire/transport/delay-estimate.ts';
 import { windowBounds } from '../../client/wire/transport/delay-window.ts';
 import { Account } from './account.ts';
 import { Gate, type GateOptions } from './gate.ts';
@@ -21,8 +21,8 @@ export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly roundTripMs: () => number;
   /** The total that this node has sent per link or written to its journal. */
   readonly trafficBytes: () => number;
-  /** The least that a flush of this node has recently taken. */
-  readonly flushMs: () => number;
+  /** The bounds of this node's recent flushes. */
+  readonly flushMs: () => Delay;
   readonly linkQueueMs: () => number;
   /** Whether the processor, the disk or a link has no capacity left. */
   readonly isSaturated: () => boolean;
@@ -46,6 +46,7 @@ export class Admission {
   #intakeShare = 1;
   #traffic = { atMs: 0, bytes: 0 };
   #quietRoundTripMs = 0;
+  #quietFlushMs = Number.POSITIVE_INFINITY;
   #overloadedSinceMs: number | null = null;
 
   constructor(options: AdmissionOptions) {
@@ -110,26 +111,27 @@ export class Admission {
     return false;
   }
 
-  #measureDistanceMs(): number {
-    const { nowMs, distanceMs, roundTripMs, trafficBytes } = this.#options;
+  /** Under load, round trips and flushes are long because they queue. So they count as longer only while the node is quiet. */
+  #measureLatency(): void {
+    const { nowMs, roundTripMs, flushMs, trafficBytes } = this.#options;
+    const { window } = this.writes;
+    const [lowMs, highMs] = flushMs();
     this.#quietRoundTripMs = Math.min(this.#quietRoundTripMs, roundTripMs());
-    if (nowMs() - this.#traffic.atMs >= quiet.periodMs) {
-      const bytes = trafficBytes();
-      const isCongested = this.reads.window.isCongested || this.writes.window.isCongested;
-      if (!isCongested && Math.abs(bytes - this.#traffic.bytes) <= quiet.bytesMax)
-        this.#quietRoundTripMs = roundTripMs();
-      this.#traffic = { atMs: nowMs(), bytes };
-    }
-    return isMuchSlower(this.#quietRoundTripMs, distanceMs()) ? this.#quietRoundTripMs : distanceMs();
+    this.#quietFlushMs = Math.min(this.#quietFlushMs, highMs);
+    window.flushMs = Math.min(this.#quietFlushMs, lowMs);
+    if (nowMs() - this.#traffic.atMs < quiet.periodMs) return;
+    const bytes = trafficBytes();
+    const isCongested = this.reads.window.isCongested || window.isCongested;
+    if (!isCongested && Math.abs(bytes - this.#traffic.bytes) <= quiet.bytesMax)
+      [this.#quietRoundTripMs, this.#quietFlushMs] = [roundTripMs(), highMs];
+    this.#traffic = { atMs: nowMs(), bytes };
   }
 
   tick(): void {
     const { nowMs, wallMs } = this.#options;
-    const distanceMs = this.#measureDistanceMs();
-    const { window } = this.writes;
-    // Under load, flushes are long because they are large.
-    const isLoaded = window.isHalfFull || this.#pressureMs > 0;
-    window.flushMs = Math.min(this.#options.flushMs(), isLoaded ? window.flushMs : Number.POSITIVE_INFINITY);
+    this.#measureLatency();
+    const bestMs = this.#options.distanceMs();
+    const distanceMs = isMuchSlower(this.#quietRoundTripMs, bestMs) ? this.#quietRoundTripMs : bestMs;
     for (const gate of [this.reads, this.writes]) {
       gate.window.distanceMs = distanceMs;
       gate.tick(wallMs(), this.#options.linkQueueMs());

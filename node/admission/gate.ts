@@ -36,7 +36,8 @@ export class Ticket implements Share {
   state: State = 'new';
   startedAtMs = 0;
   slot: Slot | null = null;
-  usesReserve = false;
+  /** Set while it runs beside the window. */
+  reserve: keyof typeof reserves | null = null;
   runningIndex = 0;
 
   constructor(gate: Gate, work: Work, nowMs: number) {
@@ -77,8 +78,8 @@ export interface GateOptions {
 
 /** A tenth of the time after which replicas start a recovery. */
 const queueMs = 100;
-/** Room beside the window for clients that have nothing else here. */
-const reserve = 16 * costPerKey;
+/** Room beside the window: for clients that have nothing else here, and for work that waits for an unhealthy replica. */
+const reserves = { light: 16 * costPerKey, slow: 256 * costPerKey };
 /** A commit needs several iterations of the event loop, so one iteration may take only this fraction of the target. */
 const iterationsPerTarget = 4;
 /** Beyond `total`, only clients that have less than `perClient` waiting may add more. */
@@ -98,7 +99,7 @@ export class Gate {
   /** The delay of the slower ones of recent requests. */
   #slowMs = 0;
   #waitingBytes = 0;
-  #reserveLeft = reserve;
+  readonly #reservesLeft = { ...reserves };
   #isServingDue = false;
 
   constructor(options: GateOptions) {
@@ -127,9 +128,9 @@ export class Gate {
     const hasRoom = this.window.hasRoomFor(cost) || this.window.widenFor(cost, work.deadlineAtMs - ticket.queuedAtMs);
     const isDoubtful = this.window.isHalfFull && work.deadlineAtMs - ticket.queuedAtMs < this.neededMs;
     if (this.#queue.isEmpty && !isDoubtful && hasRoom) this.#run(ticket, ticket.queuedAtMs);
-    else if (account.running + account.waiting === 0 && cost <= this.#reserveLeft) {
-      ticket.usesReserve = true;
-      this.#reserveLeft -= cost;
+    else if (account.running + account.waiting === 0 && cost <= this.#reservesLeft.light) {
+      ticket.reserve = 'light';
+      this.#reservesLeft.light -= cost;
       this.#run(ticket, ticket.queuedAtMs);
     } else if (this.#waitingBytes >= waitingBytesMax.total && account.waitingBytes >= waitingBytesMax.perClient) {
       ticket.state = 'ended';
@@ -160,6 +161,15 @@ export class Gate {
     this.#end(ticket, null);
   }
 
+  /** The running work waits for an unhealthy replica. In the window, it would hold up the work of healthy groups. */
+  setAside(ticket: Ticket): void {
+    if (ticket.slot === null || ticket.cost > this.#reservesLeft.slow) return;
+    this.window.leave(ticket.slot, null);
+    ticket.slot = null;
+    ticket.reserve = 'slow';
+    this.#reservesLeft.slow -= ticket.cost;
+  }
+
   refuseWaiting(isMeant: (ticket: Ticket) => boolean): void {
     for (const ticket of this.#waiting) {
       if (!isMeant(ticket)) continue;
@@ -187,7 +197,7 @@ export class Gate {
     invariant(ticket.state === 'new' || ticket.state === 'waiting', 'a request is admitted twice', ticket.state);
     ticket.state = 'running';
     ticket.startedAtMs = nowMs;
-    if (!ticket.usesReserve) ticket.slot = this.window.enter(ticket.cost);
+    if (ticket.reserve === null) ticket.slot = this.window.enter(ticket.cost);
     ticket.account.running++;
     ticket.runningIndex = this.#running.push(ticket) - 1;
   }
@@ -201,9 +211,10 @@ export class Gate {
     last.runningIndex = ticket.runningIndex;
     if (last !== ticket) this.#running[last.runningIndex] = last;
     ticket.account.running--;
-    if (delayMs !== null) this.#slowMs += (delayMs - this.#slowMs) / (delayMs > this.#slowMs ? 2 : 32);
-    if (slot === null) this.#reserveLeft += ticket.cost;
-    else this.window.leave(slot, delayMs, isAtypical);
+    if (delayMs !== null && ticket.reserve !== 'slow')
+      this.#slowMs += (delayMs - this.#slowMs) / (delayMs > this.#slowMs ? 2 : 32);
+    if (ticket.reserve !== null) this.#reservesLeft[ticket.reserve] += ticket.cost;
+    if (slot !== null) this.window.leave(slot, delayMs, isAtypical);
     if (!this.#queue.isEmpty) this.#serveSoon();
   }
 

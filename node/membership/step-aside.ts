@@ -6,7 +6,6 @@
  * - It alone is overloaded or saturated. Nothing tells a weak machine from too many calls while the others have no calls, so it tries. If
  *   the overload follows the calls, it takes them back and does not try again for a long time.
  */
-import { isMuchSlower } from '../../client/wire/transport/delay-estimate.ts';
 import type { Strain } from '../../client/wire/transport/delay-report.ts';
 import type { Log } from '../runtime/runtime.ts';
 import type { MemberHealth } from './health.ts';
@@ -19,7 +18,7 @@ export interface StepAsideOptions {
   readonly busyShare: () => number;
   readonly log: Pick<Log, 'info'>;
   readonly topology: Pick<Topology, 'self' | 'view'>;
-  readonly peers: Pick<Peers, 'sessions' | 'distances' | 'slowParts'>;
+  readonly peers: Pick<Peers, 'sessions' | 'distances' | 'slowParts' | 'sentBytesPerLink'>;
   readonly health: Pick<MemberHealth, 'inputs' | 'mayBeLoad'>;
 }
 
@@ -35,14 +34,18 @@ const stalls = { shareMin: 0.08, windowsMin: 3, ofWindows: 6, reportedAfterMs: 5
 /** `verdictMs` lets a node that cannot follow the new coordinator become unhealthy. No trial sends calls to another region. */
 const trial = { afterMs: 3_000, verdictMs: 5_000, pauseMs: 600_000, distanceMsMax: 10 } as const;
 /** In percent. With equal processors, the other replicas are about half as busy as their coordinator. */
-const processor = { saturated: 70, ratio: 4, idle: 10 } as const;
+const processor = { saturated: 70, ratio: 2.5, lead: 20, idle: 10 } as const;
+/** Heartbeats wait this long on an uncongested link: a minimum, a share of the round trip, and more in a busy process. */
+const queueing = { msMin: 1, jitterShare: 0.25, msPerBusyPercent: 0.2 } as const;
+/** A link is congested while this share of its recent heartbeats has waited longer. Without traffic, that is only jitter. */
+const congestion = { shareMin: 0.3, decayMs: 1_500, bytesMin: 2_048 } as const;
 /** How long calls stay away. The time doubles if the cause returns soon after them. */
 const holds = { stalling: 5_000, overloaded: 60_000, factorMax: 16, forgottenAfterMs: 60_000 } as const;
 
 /** Whether the first is at a limit from which the second is far. */
 function isLopsided(one: Strain, other: Strain): boolean {
   if (one.isCongested && !other.isCongested && other.busyPercent < processor.saturated) return true;
-  return one.busyPercent >= processor.saturated && one.busyPercent > processor.ratio * other.busyPercent;
+  return one.busyPercent > processor.lead + processor.ratio * other.busyPercent;
 }
 
 export class StepAside {
@@ -50,9 +53,12 @@ export class StepAside {
   #state: State = { kind: 'serving' };
   #tickedAtMs: number;
   #window = { ms: 0, lateMs: 0, longestGapMs: 0 };
+  /** The share of recent heartbeats that have waited, for each session. */
+  readonly #queuedShares = new WeakMap<object, number>();
   #stalledShares: number[] = [];
   /** When this node was last not the only overloaded one. */
   #sharedAtMs: number;
+  #sentBytes = 0;
   #nextTrialAtMs = 0;
   #returnedAtMs = -Infinity;
   #holdFactor = 1;
@@ -89,7 +95,10 @@ export class StepAside {
     const { peers, health } = this.#options;
     const state = this.#state;
     this.#measure(nowMs);
-    const isStrained = health.inputs.isOverloaded() || isLopsided(peers.distances.strain, this.#strainOfOthers);
+    const { strain } = peers.distances;
+    // If the processor is the limit, the other replicas' share of the same writes shows whether theirs are quicker.
+    const mayBeWeak = health.inputs.isOverloaded() && strain.busyPercent < processor.saturated;
+    const isStrained = mayBeWeak || isLopsided(strain, this.#strainOfOthers);
     if (!isStrained || isOverloadedElsewhere || !this.#hasSuccessors()) this.#sharedAtMs = nowMs;
     // The strain has come with the calls of another node, so a trial of this one would only pass it on.
     if (isStrained && [...peers.sessions.values()].some(({ isUnhealthy }) => isUnhealthy))
@@ -125,17 +134,26 @@ export class StepAside {
     return worst;
   }
 
-  /** One slow link may be the fault of its other end. A round trip that is steadily longer is a distance, which routing measures. */
+  /** One slow link may be the fault of its other end. */
   get #hasCongestedLinks(): boolean {
-    const { sessions, slowParts } = this.#options.peers;
-    const congested = [...sessions].filter(([peer, { standingRoundTripMs, distance, isUnhealthy, strain }]) => {
-      const isQueueing = isMuchSlower(
-        standingRoundTripMs - Math.max(0, distance[0] - slowParts.usualMsTo(peer)),
-        slowParts.usualMsTo(peer),
-      );
-      return isQueueing && !isUnhealthy && strain.busyPercent < processor.saturated;
+    const congested = [...this.#options.peers.sessions.values()].filter((session) => {
+      const isQueueing = (this.#queuedShares.get(session) ?? 0) > congestion.shareMin;
+      return isQueueing && !session.isUnhealthy && session.strain.busyPercent < processor.saturated;
     });
     return congested.length >= 2;
+  }
+
+  /** A round trip that is steadily longer is a distance, which routing measures. */
+  #measureLinks(): void {
+    const { peers, tickIntervalMs } = this.#options;
+    for (const [peer, session] of peers.sessions) {
+      const usualMs = Math.max(session.distance[0], peers.slowParts.usualMsTo(peer));
+      const busyMs =
+        queueing.msPerBusyPercent * Math.max(peers.distances.strain.busyPercent, session.strain.busyPercent);
+      const hasWaited = session.lastRoundTripMs - usualMs > queueing.msMin + queueing.jitterShare * usualMs + busyMs;
+      const share = this.#queuedShares.get(session) ?? 0;
+      this.#queuedShares.set(session, share + ((Number(hasWaited) - share) * tickIntervalMs) / congestion.decayMs);
+    }
   }
 
   get #isStalling(): boolean {
@@ -160,12 +178,16 @@ export class StepAside {
     this.#window.ms += gapMs;
     this.#window.longestGapMs = Math.max(this.#window.longestGapMs, gapMs);
     this.#window.lateMs += Math.max(0, gapMs - tickIntervalMs - timerSlackMs);
+    this.#measureLinks();
     if (this.#window.ms < windowMs) return;
     const [late, busy] = [this.#window.lateMs / this.#window.ms, busyShare()];
     this.#options.peers.distances.busyLagMs =
       busy < 0.5 ? 0 : 2 * Math.max(0, this.#window.longestGapMs - tickIntervalMs);
+    const { sentBytesPerLink } = this.#options.peers;
+    const isSending = sentBytesPerLink - this.#sentBytes > congestion.bytesMin;
+    this.#sentBytes = sentBytesPerLink;
     // If this process is late itself, all its links look slow.
-    const isCongested = late < stalls.shareMin / 4 && busy < 0.5 && this.#hasCongestedLinks;
+    const isCongested = late < stalls.shareMin / 4 && busy < 0.5 && isSending && this.#hasCongestedLinks;
     this.#options.peers.distances.strain = { busyPercent: Math.round(100 * busy), isCongested };
     // Its own work may have delayed the timers, or have used up its quota.
     const mayBeLoad = busy > Math.min(late, 1 - late) / 2;

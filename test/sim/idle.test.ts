@@ -81,7 +81,7 @@ describe('an idle client', () => {
 
 const flow = workflow('never', async () => {});
 const waiters = {
-  watch: (db, i) => db.watch(['quiet', i]).next(),
+  watch: (db, i) => db.watch(['quiet', i], { heartbeatMs: Infinity }).next(),
   worker: async (db, i) => db.work(queue(`quiet-${i}`), () => {}),
   workflowResult: async (db) => db.workflowResult(flow, await db.transaction((tx) => tx.startWorkflow(flow, null))),
 };

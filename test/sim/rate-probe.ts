@@ -10,16 +10,22 @@ const writesPerWindow = 10;
 const timelyMin = 8;
 /** A write is timely within this multiple of the usual time. */
 const slack = 3;
+/** Simulated machines have no capacity without faults, so a throttled cluster shows only in the time of a burst. */
+const writesPerBurst = 100;
 /** One timeout of the workload's calls, plus five seconds. */
 const returnAfterLoadMs = 8_000;
 /** Nodes may have to restart, resync or finish a move first. */
 const returnAfterFailuresMs = 40_000;
+
+const isLoad = ({ fault }: Plan['injections'][number]): boolean => load.some(({ name }) => name === fault);
 
 export class RateProbe {
   readonly #plan: Plan;
   readonly #nowMs: () => number;
   /** How long a write may take without faults. The plan gives a floor, because the replicas and their distances may change. */
   usualMs: number;
+  /** Infinite in a run without a burst. */
+  #usualBurstMs = Infinity;
 
   constructor(plan: Plan, nowMs: () => number) {
     this.#plan = plan;
@@ -31,23 +37,37 @@ export class RateProbe {
   async measure(client: Client): Promise<void> {
     const committed = (await this.#writeWindow(client, Infinity)).filter(Number.isFinite).sort((a, b) => a - b);
     this.usualMs = Math.max(this.usualMs, ...committed.slice(0, timelyMin));
+    if (this.#plan.injections.some(isLoad)) this.#usualBurstMs = Math.max(this.usualMs, await this.#burstMs(client));
   }
 
   /** Writes at a fixed rate, without waiting for answers, until that rate is kept. Returns a failure if it is not kept in time. */
   async awaitReturn(client: Client, faultsLeftMs: number): Promise<string | null> {
-    const hasOnlyLoad = this.#plan.injections.every(({ fault }) => load.some(({ name }) => name === fault));
+    const hasOnlyLoad = this.#plan.injections.every(isLoad);
     const withinMs = (hasOnlyLoad ? returnAfterLoadMs : returnAfterFailuresMs) + writesPerWindow * this.usualMs;
-    const timelyMs = slack * this.usualMs;
     const untilMs = this.#nowMs() + faultsLeftMs + withinMs;
-    let timely = 0;
+    let lack: string | null = null;
     for (let window = 0; this.#nowMs() < untilMs; window++) {
-      timely = (await this.#writeWindow(client, Math.ceil(timelyMs))).filter((ms) => ms <= timelyMs).length;
-      if (timely >= timelyMin) return null;
+      lack = await this.#lackOf(client);
+      if (lack === null) return null;
       // Keeps a long outage cheap to simulate.
       await client.sleep(Math.min(1_000, 50 * window));
     }
-    const result = `${timely} of ${writesPerWindow} writes commit within ${Math.round(timelyMs)} ms`;
-    return `rate-lost: ${Math.round(withinMs)} ms after the faults, ${result}`;
+    return `rate-lost: ${Math.round(withinMs)} ms after the faults, ${lack}`;
+  }
+
+  async #lackOf(client: Client): Promise<string | null> {
+    const timelyMs = slack * this.usualMs;
+    const timely = (await this.#writeWindow(client, Math.ceil(timelyMs))).filter((ms) => ms <= timelyMs).length;
+    if (timely < timelyMin) return `${timely} of ${writesPerWindow} writes commit within ${Math.round(timelyMs)} ms`;
+    const burstMs = this.#usualBurstMs === Infinity ? 0 : await this.#burstMs(client);
+    if (burstMs <= slack * this.#usualBurstMs) return null;
+    return `a burst takes ${Math.round(burstMs)} ms instead of ${Math.round(this.#usualBurstMs)} ms`;
+  }
+
+  /** The time until most writes of a burst have committed. */
+  async #burstMs(client: Client): Promise<number> {
+    const times = await Promise.all(Array.from({ length: writesPerBurst }, (_, i) => this.#write(client, i, Infinity)));
+    return times.sort((a, b) => a - b)[(writesPerBurst * timelyMin) / writesPerWindow] as number;
   }
 
   async #writeWindow(client: Client, timeoutMs: number): Promise<number[]> {

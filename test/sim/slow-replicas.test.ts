@@ -66,6 +66,16 @@ describe('a replica that cannot keep up', () => {
     });
   });
 
+  it('votes between the slices of its checkpoint', () =>
+    simulate({ seed: 3 }, async ({ db, cluster, sleep }) => {
+      await Promise.all(Array.from({ length: 600 }, (_, i) => db.set(['k', i], value.slice(0, 500))));
+      cluster.limit(['n3'], { diskBytesPerSecond: 10_000 });
+      cluster.crash('n2');
+      for (let i = 0; i < 12; i++, await sleep(1_000)) await db.set('small', i, { timeoutMs: 4_000 });
+      expect(await db.get('small')).toBe(11);
+      cluster.heal();
+    }));
+
   it('catches up and votes again when its limit ends', async () => {
     await simulate({ seed: 4 }, async (simulation) => {
       const { db, cluster } = simulation;
@@ -131,6 +141,29 @@ it.each([
     expect(route).toEqual(expected);
   });
 });
+
+it('calls leave a node whose links are only a little too narrow', () =>
+  simulate({ seed: 7 }, async (simulation) => {
+    await simulation.sleep(1_000);
+    simulation.cluster.limit(['n1'], { linkBytesPerSecond: 150_000 });
+    await write(simulation, 8_000);
+    expect(coordinatorOf(simulation)).toBe('n2');
+  }));
+
+it('groups with two slow disks do not hold up the commits of the other groups', () =>
+  simulate({ seed: 1, nodes: 5 }, async ({ db, cluster, sleep, now }) => {
+    const slow = cluster.replicasOf('k').slice(0, 2);
+    const write = async (key: string) => {
+      const beganMs = now();
+      await db.set(key, value.slice(0, 500), { timeoutMs: 60_000 });
+      return slow.every((node) => cluster.replicasOf(key).includes(node)) ? 0 : now() - beganMs;
+    };
+    for (const node of slow) cluster.slowDisk(node, 1_500);
+    const writes = [];
+    for (let i = 0; i < 400; i++, await sleep(50)) writes.push(write(`k${i}`));
+    expect(Math.max(...(await Promise.all(writes)).slice(300))).toBeLessThan(500);
+    cluster.heal();
+  }));
 
 it('a node of an idle cluster does not take a past outage for congestion', () =>
   simulate({ seed: 3 }, async (simulation) => {

@@ -163,7 +163,7 @@ export class DelayWindow {
     this.#decayedAtMs = nowMs;
     if (this.#probeUntilMs === null) this.#completed *= Math.exp(-elapsedMs / this.targetMs);
     this.#slackMs *= Math.exp(-elapsedMs / slack.decayMs);
-    this.#allowForLatency();
+    this.#allowForLatency(isFull);
     if (!isFull) this.#hadRoomAtMs = nowMs;
     if (this.#inFlight === 0 && !isFull) this.#limit = this.limit;
     if (this.#probeUntilMs !== null && nowMs >= this.#probeUntilMs) this.#probeUntilMs = null;
@@ -176,6 +176,11 @@ export class DelayWindow {
     this.#leastMs = Number.POSITIVE_INFINITY;
   }
 
+  /** The work in flight has stalled, so the unused part of the window is no longer trusted. */
+  narrowToLoad(): void {
+    this.#limit = Math.max(windowBounds.min, Math.min(this.#limit, this.#inFlight));
+  }
+
   /** Call it for a request that finds no room, with the time until its deadline. Returns whether there is room now. */
   widenFor(cost: number, leftMs: number): boolean {
     if (this.isCongested) return false;
@@ -183,11 +188,13 @@ export class DelayWindow {
     return this.hasRoomFor(cost);
   }
 
-  #allowForLatency(): void {
+  #allowForLatency(isFull: boolean): void {
     const { distanceMs, flushMs, isCongested } = this;
     const bytes = wideStart.perDistanceMs * distanceMs + wideStart.perFlushMs * flushMs;
     this.#wideLimit = distanceMs + flushMs < wideStart.latencyMsMin ? 0 : Math.min(wideStart.bytesMax, bytes);
-    const startGain = isCongested ? 1 : this.#wideLimit / idleLimitMax;
+    // At worst, the delay grows in proportion to the window.
+    const headroom = isFull && this.#delayMs > 0 ? this.targetMs / this.#delayMs : 1;
+    const startGain = isCongested ? 1 : Math.max(headroom, this.#wideLimit / idleLimitMax);
     this.#gain = Math.min(gainMax, Math.max(1, startGain, (2 * flushMs) / this.queueMs));
   }
 }

@@ -51,8 +51,6 @@ export class Heartbeat {
   /** When the timer ought to fire. Later than that, this process was held up. */
   #dueMs = Number.POSITIVE_INFINITY;
   #roundTripMs = 0;
-  /** The smoothed round trip, but no more than the latest one: the mean remembers an outage for seconds after it. */
-  standingRoundTripMs = 0;
   #intervals = 0;
   /** The connection's count at the last interval; null if a whole frame has arrived since. */
   #receivedBytes: number | null = null;
@@ -139,7 +137,6 @@ export class Heartbeat {
     if (sampleMs < 0 || sampleMs > limits.deadlineMsMax) return;
     this.distance.add(sampleMs, nowMs, this.lagMs + peerLagMs);
     this.#roundTripMs = this.#roundTripMs === 0 ? sampleMs : this.#roundTripMs + (sampleMs - this.#roundTripMs) / 8;
-    this.standingRoundTripMs = Math.min(this.#roundTripMs, sampleMs);
   }
 
   readonly #onDue = (): void => {

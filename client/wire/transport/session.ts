@@ -233,10 +233,6 @@ export class Session {
     return this.#heartbeat?.roundTripMs ?? 0;
   }
 
-  get standingRoundTripMs(): number {
-    return this.#heartbeat?.standingRoundTripMs ?? 0;
-  }
-
   get lastRoundTripMs(): number {
     return this.#heartbeat?.lastRoundTripMs ?? 0;
   }

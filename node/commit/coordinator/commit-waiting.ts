@@ -24,6 +24,7 @@ import { EventKind } from '../../../client/wire/messages/events.ts';
 import { formatTxnId, type Key } from '../../../client/wire/messages/transaction.ts';
 import { costPerKey } from '../../../client/wire/transport/delay-window.ts';
 import { invariant } from '../../invariant.ts';
+import { groupDown } from '../../membership/reachable.ts';
 import type { Batches } from './batches.ts';
 import type { CommitAnswers } from './commit-answers.ts';
 import type { CommitTrace } from './commit-trace.ts';
@@ -38,7 +39,7 @@ type Step = (commit: PendingCommit) => void;
 
 export interface CommitWaitingOptions extends Pick<
   CommitsOptions,
-  'admission' | 'topology' | 'store' | 'ledger' | 'affinity' | 'blocked' | 'during' | 'nowMs'
+  'admission' | 'outbox' | 'topology' | 'store' | 'ledger' | 'affinity' | 'blocked' | 'during' | 'nowMs'
 > {
   readonly queue: KeyQueue;
   readonly batches: Batches;
@@ -107,7 +108,9 @@ export class CommitWaiting {
       return yieldToReservation(commit);
     }
     ranges.take(commit);
-    if (!endsWithoutVote(commit) && this.#takeCapacity(commit, 'capacity', this.proceed)) start(commit);
+    if (endsWithoutVote(commit) || !this.#takeCapacity(commit, 'capacity', this.proceed)) return;
+    this.#setAsideIfSlow(commit);
+    start(commit);
   };
 
   resume(commit: PendingCommit, ended: Wait, next: Step = this.proceed): void {
@@ -143,6 +146,14 @@ export class CommitWaiting {
     commit.state = 'waiting';
     commit.waitsFor = wait;
     if (commit.ticket?.state === 'running') this.releaseCapacity(commit);
+  }
+
+  #setAsideIfSlow({ ticket, place }: PendingCommit): void {
+    const { topology, outbox } = this.#options;
+    const { members, replicationFactor } = topology.view;
+    if (ticket?.state !== 'running' || !ticket.gate.window.isCongested || members.length <= replicationFactor) return;
+    const isPrompt = (node: string): boolean => outbox.isUp(node) && outbox.distances?.isAvoided(node) !== true;
+    if (groupDown(topology, isPrompt, place.keys) !== null) ticket.gate.setAside(ticket);
   }
 
   /** After a wait for other transactions, too little time is left. Starting would only make the outcome unknown. */

@@ -38,6 +38,31 @@ it.each([
   120_000,
 );
 
+it(
+  'sixteen clients that flood weak processors together end no session',
+  () =>
+    inSimulation({ ...setup, clients: 16, resource: 'processor', workload: 'put' }, async (subject) => {
+      const events = new Set();
+      subject.world.onLog = (_host, event) => events.add(event);
+      const point = await measureLoad(subject, 240, 10, 4_000);
+      expect([...events]).not.toContain('peer down');
+      expect(point.lightFailures).toBe(0);
+    }),
+  120_000,
+);
+
+it(
+  'disks that take seconds to fill a journal file keep committing under a flood',
+  () =>
+    inSimulation({ ...setup, resource: 'disk', workload: 'put' }, async (subject) => {
+      for (const node of ['n1', 'n2', 'n3']) subject.world.host(node).disk.bytesPerMs.change(100);
+      const point = await measureLoad(subject, 160, 10, 7_000);
+      expect(point.goodput).toBeGreaterThan(0.7);
+      expect(point.lightFailures).toBe(0);
+    }),
+  120_000,
+);
+
 it('a burst that fits its deadline succeeds whole, and of a larger one the rest has no effect', async () => {
   await inSimulation({ ...setup, resource: 'link', workload: 'put' }, async ({ lightClient: db }) => {
     const burst = (name, count) =>

@@ -18,8 +18,9 @@ describe('an administrative call after a stall', () => {
       await sleep(6_000);
       const { members } = routerOf(db);
       const sessions = members.map(({ peer }) => peer.session);
-      cluster.pause('stalled', 8_000);
-      await sleep(8_000);
+      // Nodes take up to 16 s to give up an idle client.
+      cluster.pause('stalled', 17_000);
+      await sleep(17_000);
       expect(await calls[name](db)).toBe(true);
       expect(members[1].peer.session).not.toBe(sessions[1]);
     });
