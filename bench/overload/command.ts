@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { whole, wholes, words } from '../options.ts';
-import { colourOf, type Chart } from '../report/chart.ts';
+import { colourOf, svgOf, type Chart } from '../report/chart.ts';
 import { say, table } from '../report/table.ts';
 import { clientIn } from '../runner/builds.ts';
 import { benchmark, requireAvailable, type BenchmarkRun } from '../runner/command.ts';
@@ -23,6 +23,7 @@ interface Options {
   readonly clients: number;
   readonly seconds: number;
   readonly timeout: number;
+  readonly diskRate?: number;
   readonly client?: string;
   readonly slowNodes?: true;
 }
@@ -52,7 +53,7 @@ async function* simulated(options: Options): AsyncGenerator<Curve> {
     for (const resource of options.resource) {
       // Lists write nothing, so a disk does not limit them.
       for (const workload of options.workload.filter((name) => name !== 'list' || resource !== 'disk')) {
-        const setup = { nodes, resource, workload, clients, timeoutMs, connect };
+        const setup = { nodes, resource, workload, clients, timeoutMs, connect, diskRate: options.diskRate };
         const curve = await inSimulation(setup, (subject) => curveOf(subject, percent, options));
         yield { chart: `${nodes} nodes, ${resource}`, name: workload, ...curve };
       }
@@ -117,6 +118,20 @@ function chartsOf(curves: readonly Curve[]): Chart[] {
   }));
 }
 
+function summaryOf(curves: readonly Curve[]): Chart {
+  return {
+    title: 'Overload',
+    subtitle: 'Calls that succeed within their deadline, as multiples of the capacity',
+    x: { name: 'offered', scale: 'value' },
+    y: { name: 'successful', scale: 'value' },
+    lines: curves.map(({ chart, name, points }, i) => ({
+      name: `${chart}, ${name}`,
+      colour: colourOf(i),
+      points: points.map(({ offered, goodput }) => [offered, goodput] as const),
+    })),
+  };
+}
+
 async function measure(options: Options, run: BenchmarkRun): Promise<void> {
   if (options.part.includes('etcd')) requireAvailable(etcd.missing());
   const curves: Curve[] = [];
@@ -147,7 +162,10 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
   const introduction = [`Each load lasts ${options.seconds} s, and each call has a deadline of ${options.timeout} ms.`];
   run.write(
     { curves },
-    { page: { title: 'Overload', introduction, sections: [{ title: 'Results', charts: chartsOf(curves), rows }] } },
+    {
+      svg: svgOf(summaryOf(curves)),
+      page: { title: 'Overload', introduction, sections: [{ title: 'Results', charts: chartsOf(curves), rows }] },
+    },
   );
 }
 
@@ -159,6 +177,7 @@ export function registerOverload(command: Command): void {
     .option('--resource <names>', 'what limits the simulated nodes', words(resources), resources)
     .option('--workload <names>', 'the simulated calls', words(workloads), workloads)
     .option('--percent <loads>', 'offered loads, in percent of the capacity', wholes(1, 10_000))
+    .option('--disk-rate <kB/s>', 'rate of the simulated disks (default: 400, and 4,000 for large puts)', whole(1, 1e6))
     .option('--clients <n>', 'number of clients that flood', whole(1, 500), 1)
     .option('--seconds <n>', 'duration of each load', whole(1, 600), 10)
     .option('--timeout <ms>', 'deadline of each call', whole(100, 60_000), 3_000)

@@ -18,6 +18,8 @@ export interface Setup {
   /** The number of clients that flood. */
   readonly clients: number;
   readonly timeoutMs: number;
+  /** The rate of limited disks, in kB/s. */
+  readonly diskRate?: number | undefined;
   /** Of another release. */
   readonly connect?: typeof connect;
 }
@@ -32,10 +34,12 @@ const families = 32;
 const [smallValue, largeValue] = ['x'.repeat(100), 'x'.repeat(15_000)];
 
 /** The capacities are some hundred calls a second, which keeps the runs short. */
-function limitsOf({ nodes, resource, workload }: Setup): ResourceLimits {
+function limitsOf({ nodes, resource, workload, diskRate }: Setup): ResourceLimits {
   const bytesPerSecond = { put: 50_000, 'large-put': 1_000_000, transfer: 50_000, list: 100_000 }[workload];
   if (resource === 'link') return { linkBytesPerSecond: nodes > 3 ? bytesPerSecond / 4 : bytesPerSecond };
-  return resource === 'disk' ? { diskBytesPerSecond: Math.max(400_000, 4 * bytesPerSecond) } : { processorSpeed: 0.03 };
+  return resource === 'disk'
+    ? { diskBytesPerSecond: diskRate === undefined ? Math.max(400_000, 4 * bytesPerSecond) : 1_000 * diskRate }
+    : { processorSpeed: 0.03 };
 }
 
 function operationOf({ workload }: Setup, world: World): (db: Database) => Promise<unknown> {

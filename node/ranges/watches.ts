@@ -31,6 +31,7 @@ export interface WatchesOptions {
   readonly outbox: Outbox;
   readonly scans: Pick<Scans, 'read'>;
   readonly nowMs: () => number;
+  readonly busyShare: () => number;
   readonly windowMs: number;
   readonly pageRowsMax: number;
 }
@@ -66,7 +67,8 @@ interface Question {
 interface DueScan {
   readonly question: Question;
   readonly signalled: Version | null;
-  readonly restedMs: number;
+  /** When it began to rest or to wait for its turn. */
+  readonly heldSinceMs: number;
   isWaiting: boolean;
 }
 
@@ -78,6 +80,8 @@ const rest = { level: 5, checkIntervalMs: 500, stepMs: 250 } as const;
  * counts.
  */
 const scansMax = 48;
+/** Each response brings a new request, which admission does not count. On a saturated processor, more scans only delay other work. */
+const saturated = { busyShare: 0.8, scansMax: 12 } as const;
 
 export class Watches {
   count = 0;
@@ -203,10 +207,10 @@ export class Watches {
     const question = this.#listening.get(request) ?? this.#resting.get(request);
     if (question === undefined) return;
     this.#listening.delete(request);
-    const restedMs = this.#resting.delete(request) ? this.#options.nowMs() - question.sinceMs : 0;
+    const heldSinceMs = this.#resting.delete(request) ? question.sinceMs : this.#options.nowMs();
     const [{ client }] = question.watchers;
     const queue = this.#due.get(client) ?? new Fifo<DueScan>();
-    queue.push({ question, signalled, restedMs, isWaiting: true });
+    queue.push({ question, signalled, heldSinceMs, isWaiting: true });
     this.#due.set(client, queue);
     this.#startDue();
   }
@@ -215,8 +219,9 @@ export class Watches {
   #startDue(): void {
     if (this.#isStarting || this.#due.size === 0) return;
     this.#isStarting = true;
+    const limit = this.#options.busyShare() > saturated.busyShare ? saturated.scansMax : scansMax;
     for (const [client, queue] of this.#due) {
-      if (this.#scanning.size >= scansMax) break;
+      if (this.#scanning.size >= limit) break;
       const due = queue.first as DueScan;
       due.isWaiting = false;
       this.#due.delete(client);
@@ -226,11 +231,12 @@ export class Watches {
     this.#isStarting = false;
   }
 
-  #scan({ question, signalled, restedMs }: DueScan): void {
+  #scan({ question, signalled, heldSinceMs }: DueScan): void {
     const { topology, scans, nowMs, pageRowsMax: limit } = this.#options;
     this.#scanning.set(question, nowMs());
     const [{ range, since, resume, withValues, admit }] = question.watchers;
-    const deadlineAtMs = question.watchers[0].deadlineAtMs + restedMs;
+    // Failing a backlog would only make its clients send it again.
+    const deadlineAtMs = question.watchers[0].deadlineAtMs + Math.min(limits.deadlineMsMax, nowMs() - heldSinceMs);
     const ended = (): Watcher[] => {
       const watchers = this.#end(question);
       this.#scanning.delete(question);

@@ -1,0 +1,51 @@
+/** Each end of a session decides alone when to rest, so the present release and 0.4.0 can be idle together. */
+import { expect, it } from 'vitest';
+import { newWorld } from '../../bench/overload/simulated.ts';
+import { connect } from '../../client/index.ts';
+import { checkConfig } from '../../node/config.ts';
+import { Node } from '../../node/node.ts';
+import { nodeIds, urlOf } from '../../node/testing/plan/shape.ts';
+import { fourthRelease, load, released } from './released.ts';
+
+it.each([
+  { isClientOld: true, oldNodes: [] },
+  { isClientOld: false, oldNodes: ['n1', 'n2', 'n3'] },
+  { isClientOld: false, oldNodes: ['n2'] },
+])(
+  'an idle client keeps its sessions and watches, and fails over: %o',
+  async ({ isClientOld, oldNodes }) => {
+    const directory = await released(fourthRelease);
+    const files = ['client/index.js', 'node/config.js', 'node/node.js'];
+    const old = Object.assign({}, ...(await Promise.all(files.map((file) => load(directory, file)))));
+    const world = newWorld('idle');
+    const nodes = nodeIds(3).map((id) => ({ id, url: urlOf(id) }));
+    for (const { id } of nodes) {
+      const release = oldNodes.includes(id) ? old : { Node, checkConfig };
+      const { config } = release.checkConfig({ cluster: 'idle', partitions: 64, nodes });
+      world
+        .addHost(id)
+        .start((runtime) =>
+          new release.Node(runtime, config, id).start((error) => error && runtime.fatal(error.message)),
+        );
+    }
+    await world.runFor(3_000);
+    const environment = world.addHost('c1', { usesPromises: true }).boot();
+    const connections = new Set();
+    const db = await world.settle(
+      (isClientOld ? old.connect : connect)({ nodes: nodes.map(({ url }) => url), environment }),
+    );
+    const numbers = [...Array(9).keys()];
+    const batches = Promise.all(numbers.map((i) => db.watch(['quiet', i], { heartbeatMs: Infinity }).next()));
+    await world.runFor(1_000);
+    world.network.onSent = (host, _to, _frame, connection) => host === 'c1' && connections.add(connection);
+    await world.runFor(40_000);
+    expect(connections.size).toBe(3);
+
+    world.host('n1').pause(10_000);
+    const beganMs = world.nowMs;
+    await world.settle(Promise.all(numbers.map((i) => db.set(['quiet', i, 'k'], i))));
+    expect((await world.settle(batches)).map(({ value }) => value.changes[0].value)).toEqual(numbers);
+    expect(world.nowMs - beganMs).toBeLessThan(1_270);
+  },
+  600_000,
+);
