@@ -1,7 +1,7 @@
 /** A change request evaluated against a view: the proposal to send, and the data that it would move. */
 import { invalid, refuseUnknown } from '../options.ts';
 import { hasRegions, sharesMachines } from '../wire/placement/domains.ts';
-import { hasEqualWeights } from '../wire/placement/circle.ts';
+import { describeWait, hasEqualWeights } from '../wire/placement/circle.ts';
 import { groupsIn, shapeOf, type FullView, type Goal, type Shape } from '../wire/placement/full-view.ts';
 import { successorBy, usesMachines, usesRegions, type Proposal } from '../wire/placement/proposal.ts';
 import { withScheme } from '../wire/transport/scheme.ts';
@@ -76,16 +76,19 @@ export function planFor(view: FullView, request: ChangeRequest): ChangePlan {
     ...remarks,
     ...regionRemarks(goal),
     ...machineRemarks(goal),
+    ...waitingRemarks(goal),
   ]);
 }
 
-function machineRemarks(goal: Goal): string[] {
-  if (!sharesMachines(goal.members)) return [];
+function machineRemarks({ members }: Goal): string[] {
+  const unnamed = sharesMachines(members) ? members.filter(({ machine }) => machine === undefined) : [];
+  return unnamed.map(({ id }) => `${id} has no machine, so it counts as a machine of its own.`);
+}
+
+function waitingRemarks(goal: Goal): string[] {
   const held = replicasByNode(groupsIn(goal));
-  return goal.members.flatMap(({ id, machine }) => [
-    ...(machine === undefined ? [`${id} has no machine, so it counts as a machine of its own.`] : []),
-    ...(held.has(id) ? [] : [`${id} waits without partitions until the other machines have as many members.`]),
-  ]);
+  const idle = goal.placement === 'chain' ? goal.members.filter(({ id }) => !held.has(id)) : [];
+  return idle.flatMap((member) => describeWait(member, goal.members)).map((line) => `${line}.`);
 }
 
 /** Returns why a chain is impossible, or null. If every node stores every partition, both placements are the same. */

@@ -1,7 +1,7 @@
 /**
  * Computes the circular node order of a chain after a change. Neighbours stay adjacent, so most groups are unchanged.
  */
-import { domainKinds, domainOf, sharesMachines, Spread } from '../wire/placement/domains.ts';
+import { domainKinds, domainOf, Spread } from '../wire/placement/domains.ts';
 import { circleOf, spreadFaults } from '../wire/placement/circle.ts';
 import { groupsIn, type FullView, type Shape } from '../wire/placement/full-view.ts';
 import { homeOf } from '../wire/placement/stand-ins.ts';
@@ -10,13 +10,13 @@ import type { Member, PlacementKind } from '../wire/placement/view.ts';
 /**
  * Returns null if no order is found that keeps the replicas of each group in distinct failure domains.
  *
- * Machines grow one at a time, and a chain needs them to be of similar size. So a new member that fits nowhere is left
+ * Zones and machines grow one at a time, and a chain needs them to be of similar size. So a new member that fits nowhere is left
  * out until its partners have joined. Turning to the ring instead would reassign all partitions, and multiply the groups.
  */
 export function circleFor(view: FullView, shape: Shape): Member[] | null {
   const { members, replicationFactor } = shape;
   const whole = circleOfAll(view, shape);
-  if (whole !== null || !sharesMachines(members)) return whole;
+  if (whole !== null) return whole;
   const holders = new Set(groupsIn(homeOf(view)).flat());
   const spread = new Spread(members);
   const crowdingOf = ({ id }: Member): number =>

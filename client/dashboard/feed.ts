@@ -6,7 +6,8 @@ import { tuningRows } from '../cli/output/tuning-text.ts';
 import type { Router } from '../connection/routing.ts';
 import { allClear, availabilityOf, diagnose, failuresTolerated, survivalIn } from '../diagnosis/diagnose.ts';
 import { describeSurvival } from '../diagnosis/survival.ts';
-import { describeHealing, describeTolerance, describeWaiting } from '../diagnosis/healing.ts';
+import { describeHealing, describeTolerance } from '../diagnosis/healing.ts';
+import { placementAdvice } from '../diagnosis/placement-advice.ts';
 import type { Database } from '../index.ts';
 import { routerOf } from '../router-of.ts';
 import type { ActivityCursor } from '../wire/messages/activity.ts';
@@ -176,7 +177,7 @@ export class Feed {
       availability: availabilityOf(nodes, groups),
       tolerance: describeTolerance(failuresTolerated(nodes, groups)),
       survival: describeSurvival(survivalIn(nodes, groups)),
-      healing: [...describeWaiting(nodes, groups), ...describeHealing(nodes)],
+      healing: [...placementAdvice(nodes, groups), ...describeHealing(nodes)],
       ...this.#nodes.update(nodes, groups, nowMs),
       operations: this.#operations.update(nodes, nowMs),
       transactions,

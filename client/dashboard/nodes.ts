@@ -5,6 +5,7 @@ import type { NodeRow, Overview } from './model.ts';
 import { isRunning, type NodeReport } from '../diagnosis/node-report.ts';
 import type { ReplicaGroups } from '../diagnosis/replicas.ts';
 import { plural } from '../diagnosis/problem.ts';
+import { groupedByMachine } from '../wire/placement/domains.ts';
 
 const levels = { red: 'critical', yellow: 'warning', green: 'ok' } as const;
 const eventWindowMs = 300_000;
@@ -25,7 +26,7 @@ export class NodeTable {
   update(nodes: readonly NodeReport[], groups: ReplicaGroups, nowMs: number): Pick<Overview, 'nodes' | 'events'> {
     const previous = this.#known;
     this.#known = new Map();
-    for (const node of nodes) {
+    for (const node of groupedByMachine(nodes, groups.view.members)) {
       const before = previous.get(node.id);
       const row = rowOf(node, nodes, groups, before?.row);
       const { id, uptimeMs, incarnation = before?.incarnation } = node;

@@ -1,11 +1,10 @@
 /** Merges and describes what the nodes report about self-healing. */
-import { absentEvacuated, bestInformedFirst, newestOf, sickMembers } from '../admin/status.ts';
+import { absentEvacuated, bestInformedFirst, sickMembers } from '../admin/status.ts';
 import { formatDate } from '../text/dates.ts';
 import { duration } from '../text/duration.ts';
 import { levelOfHealing } from '../wire/messages/healing-messages.ts';
 import { movesPartitions, type HealingAction, type MaintenanceWindow } from '../wire/messages/healing.ts';
 import { healthFaults } from '../wire/messages/health.ts';
-import { sharesMachines } from '../wire/placement/domains.ts';
 import { diskFaultOf } from './node-text.ts';
 import type { ReplicaGroups } from './replicas.ts';
 import { isRunning, type NodeReport } from './node-report.ts';
@@ -36,16 +35,6 @@ export function describeWindow({ node, remainingMs }: MaintenanceWindow): string
   // `duration` rounds down, which would show 3 h as 2 h from the start.
   const unitMs = [86_400_000, 3_600_000, 60_000].find((ms) => remainingMs >= 2 * ms) ?? 1_000;
   return `${node} is in maintenance for about ${duration(Math.round(remainingMs / unitMs) * unitMs)} more`;
-}
-
-/** Names the members for which the chain has no place yet (admin/goal-circle.ts). */
-export function describeWaiting(nodes: readonly NodeReport[], groups: ReplicaGroups): string[] {
-  const { members } = groups.view;
-  const { moves, evacuated = [], members: changing = {} } = newestOf(nodes) ?? {};
-  if (moves !== null || !sharesMachines(members)) return [];
-  return members
-    .filter(({ id }) => groups.shareOf(id) === 0 && !evacuated.includes(id) && changing[id] === undefined)
-    .map(({ id }) => `${id} waits without partitions until the other machines have as many members`);
 }
 
 export function describeTolerance(failures: number): string {

@@ -26,6 +26,11 @@ export class ReplicaGroups {
     }
   }
 
+  /** The number of distinct sets of replicas. */
+  get count(): number {
+    return new Set(Array.from(this.#groups.values(), ({ members }) => members.toSorted().join())).size;
+  }
+
   primaryOf(node: string): number {
     let count = 0;
     for (const { members, partitions } of this.#groups.values()) if (members[0] === node) count += partitions;

@@ -7,7 +7,7 @@
  * place partitions differently.
  */
 import { needsSpread } from '../../client/wire/placement/domains.ts';
-import { arcsOf, circleOf, hasEqualWeights, spreadFaults } from '../../client/wire/placement/circle.ts';
+import { arcsOf, circleOf, fitsChain } from '../../client/wire/placement/circle.ts';
 import { limits } from '../../client/wire/limits.ts';
 import { encodeView } from '../../client/wire/placement/full-view-codec.ts';
 import { fullViewOf, listOf } from '../../client/wire/placement/full-view.ts';
@@ -38,10 +38,6 @@ export function withFirstList(view: View, replicas: Replicas | null): View {
 /** Otherwise the ring has no more groups than nodes either, and regions make no difference. */
 function hasChoice({ members, replicationFactor }: View): boolean {
   return replicationFactor > 1 && replicationFactor < members.length;
-}
-
-function fitsChain({ members, replicationFactor }: View): boolean {
-  return hasEqualWeights(members) && spreadFaults(circleOf(members), replicationFactor) === 0;
 }
 
 function listsRing(view: View): boolean {

@@ -51,6 +51,11 @@ export class ChangeRun {
     }
   }
 
+  /** Follows a change that has been proposed. `before` is the status from before the proposal, if it is known. */
+  follow(view: FullView, nodes: readonly NodeStatus[], before: readonly NodeStatus[]): Promise<number> {
+    return this.#interruptible((signal) => this.#follow(view, nodes, before, signal));
+  }
+
   async #run(nodes: readonly NodeStatus[]): Promise<number> {
     const { dryRun = false, json = false } = this.#options;
     const { view } = await this.#db.members();
@@ -60,7 +65,7 @@ export class ChangeRun {
           ? 'No change is needed.'
           : 'This change was already requested, and a change is under way.';
       this.#print({ nothingToDo: text }, text);
-      return dryRun ? exitCodes.done : this.#interruptible((signal) => this.#follow(view, nodes, [], signal));
+      return dryRun ? exitCodes.done : this.follow(view, nodes, []);
     }
     const plan = planFor(view, this.#request);
     checkChange(this.#request, plan, nodes);

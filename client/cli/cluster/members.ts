@@ -18,6 +18,7 @@ import {
 } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import type { Terminal } from '../output/terminal.ts';
+import { replaceMachine } from './replace-machine.ts';
 import { writeMembers } from './write-members.ts';
 
 interface Options extends ConnectionOptions, ChangeOptions, Pick<ShapeChangeRequest, 'replicas' | 'placement'> {
@@ -30,6 +31,7 @@ interface Options extends ConnectionOptions, ChangeOptions, Pick<ShapeChangeRequ
 }
 
 type DrainOptions = Omit<Options, 'machine'> & { readonly machine?: readonly string[] };
+type ReplaceOptions = Omit<Options, 'machine'> & { readonly machine?: string; readonly with: string };
 
 const commonHelp = `
 The command shows the plan, asks for confirmation on a terminal, and follows the change until it finishes. If it is
@@ -48,8 +50,9 @@ Examples:
 const replaceHelp = `
 The process at the old address stops. Start the node at the new address, with its data directory or an empty one.
 
-Example:
-  dtp replace n3 --with ws://10.0.0.7:7101`;
+Examples:
+  dtp replace n3 --with ws://10.0.0.7:7101
+  dtp replace --machine m2 --with ws://10.0.0.7:7101`;
 
 const changeHelp = `
 Examples:
@@ -92,11 +95,14 @@ export function registerMembers(program: Command, terminal: Terminal, finish: (c
     .command('replace')
     .summary('move a node to another machine or address')
     .description('Change the address of a node. It keeps its id, machine name, zone, region and partitions.')
-    .argument('<node>', 'the node id')
+    .argument('[node]', 'the node id')
+    .option('--machine <name>', 'all members on a machine, which get consecutive ports')
     .requiredOption('--with <url>', 'the new address, as ws://host:port', addressIn);
-  withChangeOptions(replace, replaceHelp).action((id: string, options: Options & { with: string }) =>
-    run({ replace: id, url: options.with }, options),
-  );
+  withChangeOptions(replace, replaceHelp).action(async (id: string | undefined, { machine, ...options }: ReplaceOptions) => {
+    if (machine === undefined) return run({ replace: id ?? replace.error("error: missing required argument 'node'"), url: options.with }, options);
+    if (id !== undefined) throw new InputError('specify a node or --machine, not both', 'usage');
+    finish(await withDatabase(options, async (db) => replaceMachine(db, await statusOf(db), { ...options, machine }, terminal)));
+  });
 
   const reshape = program
     .command('change')

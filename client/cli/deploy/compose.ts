@@ -2,6 +2,7 @@
 import { clusterFileName } from '../../config/cluster-file.ts';
 import { withScheme } from '../../wire/transport/scheme.ts';
 import { InputError } from '../exit-codes.ts';
+import { processId } from '../local/process-names.ts';
 import { gatewayCommand, gatewayFiles, gatewayPort } from './gateway.ts';
 import { configFolder, dataFolder, imageFiles, nameInFolder, packageContext } from './image.ts';
 import { keyFilesOf } from './master-keys.ts';
@@ -18,12 +19,11 @@ import {
 
 export const compose: Target = {
   dataDirectory: () => dataFolder,
-  nodes: (_cluster, count) =>
-    Array.from({ length: count }, (_, at) => ({
-      id: `n${at + 1}`,
-      url: `wss://n${at + 1}:${defaultPort}`,
-      machine: 'host',
-    })),
+  nodes: (_cluster, count, { processes = 1 }) =>
+    Array.from({ length: count * processes }, (_, at) => {
+      const id = processId(`n${Math.floor(at / processes) + 1}`, at % processes);
+      return { id, url: `wss://${id}:${defaultPort}`, machine: 'host' };
+    }),
   gatewayHosts: () => ['gateway'],
 
   generate(deployment) {

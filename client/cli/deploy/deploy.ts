@@ -91,6 +91,8 @@ async function configurationFor(
     'namespace',
     'encrypt',
     ...(name === 'compose' ? [] : ['port']),
+    // The pods add their further members themselves.
+    ...(name === 'kubernetes' ? [] : ['processes']),
   ];
   const given = layout.find((option) => option in options);
   if (existsSync(own)) {

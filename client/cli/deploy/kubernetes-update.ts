@@ -5,14 +5,20 @@
  * The budget counts an evacuated pod as down. While such pods alone use it up, nobody can evict a pod, so the script may
  * safely delete one.
  */
+import { processId } from '../local/process-names.ts';
 import { shellWord } from './target.ts';
 
-/** Reads the output of `dtp status --json`, and prints the members whose evacuation is done. */
-const printEvacuated =
-  'JSON.parse(fs.readFileSync(0)).healing.filter((a) => a.kind + a.state == "evacuatedone").map((a) => a.node).join(" ")';
+/** Reads the output of `dtp status --json`, and prints the pods of which all members are evacuated. */
+function printEvacuated(processes: number): string {
+  const suffixes = JSON.stringify(Array.from({ length: processes }, (_, at) => processId('', at)));
+  return (
+    'JSON.parse(fs.readFileSync(0)).healing.filter((a) => a.kind + a.state == "evacuatedone").map((a) => a.node)' +
+    `.filter((pod, _, all) => ${suffixes}.every((suffix) => all.includes(pod + suffix))).join(" ")`
+  );
+}
 
 /** `login` is put before a `dtp` command that runs in a pod. */
-export function updateScript(name: string, namespace: string, login = ''): string {
+export function updateScript(name: string, namespace: string, login = '', processes = 1): string {
   return `#!/bin/sh
 # Written by dtp init --for kubernetes. Run it after each kubectl apply.
 # It replaces outdated pods one at a time, and never stops a ready pod while another is down. It can be interrupted.
@@ -27,7 +33,7 @@ get() { kubectl --namespace "$namespace" get "$1" --ignore-not-found --output "j
 
 evacuated_by() {
   kubectl --namespace "$namespace" exec "$1" -- sh -c ${shellWord(`${login}dtp status --json | node -p "$0" 2>/dev/null`)} \\
-    ${shellWord(printEvacuated)}
+    ${shellWord(printEvacuated(processes))}
 }
 
 said= refused=

@@ -1,16 +1,19 @@
 /** Kubernetes: one StatefulSet whose pod names are the node IDs, with one pod per machine. */
+import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { clusterFileName } from '../../config/cluster-file.ts';
 import { hasMachines } from '../../wire/placement/domains.ts';
 import { presentRelease } from '../../wire/release.ts';
 import { withScheme } from '../../wire/transport/scheme.ts';
 import { InputError } from '../exit-codes.ts';
+import { checkMemberCount, processId, withSiblings } from '../local/process-names.ts';
 import { gatewayCommand, gatewayFiles, gatewayPort } from './gateway.ts';
 import { configFolder, dataFolder, imageFiles, nameInFolder, packageContext } from './image.ts';
 import { updateScript } from './kubernetes-update.ts';
 import { keyFilesOf } from './master-keys.ts';
 import {
   defaultPort,
+  hostOf,
   packageFolder,
   portOf,
   relativePath,
@@ -27,6 +30,10 @@ interface Naming {
   /** The DNS name of the headless service. */
   readonly domain: string;
   readonly port: number;
+  readonly pods: readonly string[];
+  /** The members in each pod. Those that the configuration does not list yet join by themselves. */
+  readonly processes: number;
+  readonly members: readonly { readonly id: string; readonly url: string; readonly pod: string }[];
 }
 
 /** A StatefulSet's name must leave room for a revision hash in a label of 63 characters. */
@@ -49,7 +56,7 @@ const podSettings = {
 export const kubernetes: Target = {
   dataDirectory: () => dataFolder,
 
-  nodes(cluster, count, { namespace = 'default', port = defaultPort }) {
+  nodes(cluster, count, { namespace = 'default', port = defaultPort, processes = 1 }) {
     const name = cluster.toLowerCase();
     if (!namePattern.test(name)) {
       const rule = 'start with a letter, end with a letter or digit, and have at most 52 characters';
@@ -61,7 +68,7 @@ export const kubernetes: Target = {
       url: `wss://${name}-${at}.${name}.${namespace}.svc.cluster.local:${port}`,
       // A pod may move, but never to the machine of another one.
       machine: `${name}-${at}`,
-    }));
+    })).flatMap((first) => withSiblings(first, processes));
   },
 
   gatewayHosts(deployment) {
@@ -72,9 +79,9 @@ export const kubernetes: Target = {
   },
 
   generate(deployment) {
-    const { folder, file, config, options } = deployment;
+    const { folder, config, options } = deployment;
     const naming = namingOf(deployment);
-    const { name, namespace, domain, port } = naming;
+    const { name, namespace, domain, port, pods, processes, members } = naming;
     const image = options.image ?? `dtp-cluster:${presentRelease.version}`;
     const certificates = certificatesOf(deployment);
     const secrets = [{ name: `${name}-tls`, files: certificates }];
@@ -98,7 +105,7 @@ export const kubernetes: Target = {
     const resources = [service(naming), budget(deployment, naming), statefulSet(deployment, naming, image)];
     const comment = 'Written by dtp init --for kubernetes. Apply this folder with: kubectl apply -k . && sh update.sh';
     const context = shellWord(`${packageContext}=${relativePath(folder, packageFolder())}`);
-    const forwarded = file.nodes.map((_, at) => withScheme(`ws://127.0.0.1:${port + at}`, config.tls !== undefined));
+    const forwarded = members.map((_, at) => withScheme(`ws://127.0.0.1:${port + at}`, config.tls !== undefined));
     return {
       files: [
         { name: 'kustomization.yaml', content: yamlText(comment, kustomization) },
@@ -106,7 +113,7 @@ export const kubernetes: Target = {
         ...(options.gateway === true
           ? [{ name: 'gateway.yaml', content: yamlText(comment, ...gateway(deployment, naming, image)) }]
           : []),
-        { name: 'update.sh', content: updateScript(name, namespace, loginOf(deployment)) },
+        { name: 'update.sh', content: updateScript(name, namespace, loginOf(deployment), processes) },
         ...imageFiles,
       ],
       steps: [
@@ -114,27 +121,34 @@ export const kubernetes: Target = {
         ...(options.image === undefined ? [] : [`docker push ${image}`]),
         'kubectl apply -k .',
         'sh update.sh',
-        ...file.nodes.map(({ id }, at) => `kubectl --namespace ${namespace} port-forward ${id} ${port + at}:${port} &`),
+        ...members.map(({ pod, url }, at) => `kubectl --namespace ${namespace} port-forward ${pod} ${port + at}:${portOf(url)} &`),
         `export DTP_NODES=${forwarded.join()}`,
       ],
       warnings: [
         'Kubernetes does not replace the pods by itself: run sh update.sh after each kubectl apply.',
-        `Each pod needs a machine of its own, so this cluster needs ${file.nodes.length}.`,
+        `Each pod needs a machine of its own, so this cluster needs ${pods.length}.`,
         ...(options.image === undefined ? [`Load ${image} into those machines, or name a registry with --image.`] : []),
       ],
-      discovery: { dns_sd_configs: [{ names: [`_dtp._tcp.${domain}`] }] },
+      discovery: { dns_sd_configs: [{ names: portsOf(naming).map((each) => `_${each.name}._tcp.${domain}`) }] },
       gatewayDiscovery: { dns_sd_configs: [{ names: [`_https._tcp.${name}-gateways${domain.slice(name.length)}`] }] },
     };
   },
 };
 
-function namingOf({ file }: Deployment): Naming {
+function namingOf({ file, options }: Deployment): Naming {
   const url = file.nodes[0]?.url ?? '';
   const [, domain = '', name = '', namespace = ''] = /^ws:\/\/[^.]+\.(([^.]+)\.([^.]+)\.svc\.[^:]+):/.exec(url) ?? [];
   const port = portOf(url);
-  const expected = new Set(file.nodes.map((_, at) => `${name}-${at} ws://${name}-${at}.${domain}:${port}`));
-  const stray = file.nodes.find((node) => !expected.has(`${node.id} ${node.url}`));
-  if (stray === undefined) return { name, namespace, domain, port };
+  const { size } = new Set(file.nodes.map((node) => hostOf(node.url)));
+  const listed = Math.ceil(file.nodes.length / size);
+  const { processes = listed } = options;
+  if (processes < listed)
+    throw new InputError(`${file.file} has ${listed} members for each pod. Drain the others before you lower --processes.`, 'refused');
+  const pods = Array.from({ length: size }, (_, at) => `${name}-${at}`);
+  const members = pods.flatMap((pod) => withSiblings({ id: pod, pod, url: `ws://${pod}.${domain}:${port}` }, processes));
+  checkMemberCount(members.length);
+  const stray = file.nodes.find((node) => !members.some((each) => each.id === node.id && each.url === node.url));
+  if (stray === undefined) return { name, namespace, domain, port, pods, processes, members };
   const form = '"shop-0" at wss://shop-0.shop.default.svc.cluster.local:7101, numbered from 0';
   throw new InputError(
     `${file.file}: the nodes of a StatefulSet look like ${form}, but ${stray.id} is at ${stray.url}.`,
@@ -144,7 +158,14 @@ function namingOf({ file }: Deployment): Naming {
 /** All pods share one template, and thus one Secret. It never contains the key of the CA or of a user. */
 function certificatesOf(deployment: Deployment): string[] {
   const { file } = deployment;
-  const all = file.nodes.flatMap(({ id }) => file.tlsOf(id) ?? []);
+  const { members } = namingOf(deployment);
+  const commands = members.flatMap(({ id, url }) => {
+    const tls = file.nodes.some((node) => node.id === id) ? undefined : file.tlsOf(id);
+    return tls === undefined || existsSync(tls.certificate) ? [] : [`  dtp certs node ${id} --host ${hostOf(url)}`];
+  });
+  if (commands.length > 0)
+    throw new InputError(`The new members need certificates. Run this in ${deployment.folder}:\n${commands.join('\n')}`);
+  const all = members.flatMap(({ id }) => file.tlsOf(id) ?? []);
   const names = all.flatMap(({ authority, certificate, key }) => [authority, certificate, key]);
   const inFolder = [...new Set(names)].map((each) => nameInFolder(deployment, each));
   const stray = inFolder.find((name) => path.posix.dirname(name) !== 'certs');
@@ -160,6 +181,9 @@ function loginOf(deployment: Deployment): string {
   const inPod = (file: string): string => `"${configFolder}/${nameInFolder(deployment, file).replace(id, '${POD}')}"`;
   return `DTP_TLS_CERTIFICATE=${inPod(tls.certificate)} DTP_TLS_KEY=${inPod(tls.key)} `;
 }
+
+const portsOf = ({ port, processes }: Naming): { name: string; port: number }[] =>
+  Array.from({ length: processes }, (_, at) => ({ name: processId('dtp', at), port: port + at }));
 
 const labelsOf = ({ name }: Naming): object => ({
   'app.kubernetes.io/name': 'dtp-cluster',
@@ -178,7 +202,7 @@ function service(naming: Naming): object {
       // Nodes must find each other before any of them is ready.
       publishNotReadyAddresses: true,
       selector: labelsOf(naming),
-      ports: [{ name: 'dtp', port: naming.port }],
+      ports: portsOf(naming),
     },
   };
 }
@@ -218,7 +242,7 @@ function statefulSet(deployment: Deployment, naming: Naming, image: string): obj
     metadata: metadataOf(naming),
     spec: {
       serviceName: name,
-      replicas: deployment.file.nodes.length,
+      replicas: naming.pods.length,
       // The bootstrap needs all nodes at once.
       podManagementPolicy: 'Parallel',
       // With `Parallel`, a rolling update deletes a pod although another is down. update.sh respects the budget.
@@ -244,20 +268,21 @@ function container(deployment: Deployment, naming: Naming, image: string): objec
     timeoutSeconds: Math.min(5, periodSeconds),
     failureThreshold,
   });
+  const { processes } = naming;
   const certs = { name: 'certs', mountPath: `${configFolder}/certs`, readOnly: true };
   return {
     name: 'node',
     image,
     command: ['sh', '-c', startScript(deployment, naming)],
     env: [{ name: 'POD', valueFrom: { fieldRef: { fieldPath: 'metadata.name' } } }],
-    ports: [{ name: 'dtp', containerPort: naming.port }],
+    ports: portsOf(naming).map(({ name, port }) => ({ name, containerPort: port })),
     // The port opens only after the journal has been replayed.
     startupProbe: probe('/livez', 2, 900),
     livenessProbe: probe('/livez', 10, 6),
-    readinessProbe: probe('/readyz', 2, 3),
+    readinessProbe: processes === 1 ? probe('/readyz', 2, 3) : allReadyProbe(naming),
     terminationMessagePolicy: 'FallbackToLogsOnError',
     // No processor limit: a throttled node looks like a failed one to its peers.
-    resources: { requests: { cpu: '1', memory: '1Gi' }, limits: { memory: '2Gi' } },
+    resources: { requests: { cpu: `${processes}`, memory: `${processes}Gi` }, limits: { memory: `${2 * processes}Gi` } },
     securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
     volumeMounts: [
       { name: 'data', mountPath: dataFolder },
@@ -265,6 +290,13 @@ function container(deployment: Deployment, naming: Naming, image: string): objec
       ...(certificatesOf(deployment).length > 0 ? [certs] : []),
     ],
   };
+}
+
+/** The next pod may be replaced only when all members of this one are ready, and an HTTP probe has only one port. */
+function allReadyProbe(naming: Naming): object {
+  const urls = JSON.stringify(portsOf(naming).map(({ port }) => `http://127.0.0.1:${port}/readyz`));
+  const script = `Promise.all(${urls}.map((url) => fetch(url))).then((all) => process.exit(all.every(({ ok }) => ok) ? 0 : 1))`;
+  return { exec: { command: ['node', '-e', script] }, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 2 };
 }
 
 /** Two gateways behind a service. The headless service lists them for Prometheus. */
@@ -318,14 +350,15 @@ function gateway(deployment: Deployment, naming: Naming, image: string): object[
 }
 
 /** A pod that the configuration does not list joins the cluster, so that the StatefulSet can be scaled up. */
-function startScript({ file, config }: Deployment, { domain, port }: Naming): string {
+function startScript({ file, config }: Deployment, { domain, port, pods, processes }: Naming): string {
   const isTls = config.tls !== undefined;
-  const start = `exec dtp node --id "$POD" --listen :${port} --data-directory ${dataFolder} --json`;
+  const several = processes === 1 ? '' : ` --processes ${processes}`;
+  const start = `exec dtp node --id "$POD" --listen :${port} --data-directory ${dataFolder} --json${several}`;
   const members = file.nodes.map(({ url }) => withScheme(url, isTls)).join();
   const own = withScheme(`ws://$POD.${domain}:${port}`, isTls);
   const machine = hasMachines(config.view.members) ? ' --machine "$POD"' : '';
   return `case "$POD" in
-  ${file.nodes.map(({ id }) => id).join('|')}) ${start} ;;
+  ${pods.join('|')}) ${start} ;;
   *) ${start} --url "${own}" --no-url-check --join ${members}${machine} ;;
 esac
 `;

@@ -7,6 +7,7 @@ import { projectFolder } from '../../config/find.ts';
 import { InputError } from '../exit-codes.ts';
 import { configurationText, contentOf, type Content } from '../local/configuration-text.ts';
 import { clusterNameFor } from '../local/local-cluster.ts';
+import { checkMemberCount } from '../local/process-names.ts';
 import { createKeyFile } from '../security/keygen.ts';
 import { newKeyFile } from './master-keys.ts';
 import { hostOf, type DeployOptions, type Target } from './target.ts';
@@ -24,6 +25,7 @@ export async function createCluster(
   const cluster = options.cluster ?? settings.cluster ?? clusterNameFor(projectFolder());
   const machines = options.machines?.length ?? 1;
   const nodes = target.nodes(cluster, options.nodes ?? (machines > 1 ? machines : (present?.length ?? 3)), options);
+  if (options.processes !== undefined) checkMemberCount(nodes.length);
   // The new cluster never shares the key of the project's cluster.
   const isEncrypted = options.encrypt === true || settings['encryption'] !== undefined;
   const content = {

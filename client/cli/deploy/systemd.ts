@@ -7,6 +7,7 @@ import { machineOf, regionField, zoneOf } from '../../wire/placement/domains.ts'
 import type { Member } from '../../wire/placement/view.ts';
 import { InputError } from '../exit-codes.ts';
 import { configurationText, type Content } from '../local/configuration-text.ts';
+import { withSiblings } from '../local/process-names.ts';
 import { gatewayCommand, gatewayFiles } from './gateway.ts';
 import { keyFilesOf, keyPathsOf } from './master-keys.ts';
 import { defaultPort, hostOf, shellWord, type Deployment, type GeneratedFile, type Target } from './target.ts';
@@ -20,7 +21,7 @@ export const systemd: Target = {
   dataDirectory: stateFolder,
 
   /** Each machine is also a zone, until the operator names its rack or data centre. */
-  nodes(_cluster, count, { machines = ['127.0.0.1'], regions, port = defaultPort }) {
+  nodes(_cluster, count, { machines = ['127.0.0.1'], regions, port = defaultPort, processes = 1 }) {
     if (regions !== undefined && regions.length !== machines.length)
       throw new InputError(
         `--regions needs one name for each of --machines: ${machines.length}, not ${regions.length}.`,
@@ -30,11 +31,11 @@ export const systemd: Target = {
       throw new InputError(`${count} nodes cannot be spread evenly over ${machines.length} machines.`, 'usage');
     return Array.from({ length: count }, (_, at) => ({
       id: `n${at + 1}`,
-      url: `wss://${machines[at % machines.length]}:${port + Math.floor(at / machines.length)}`,
+      url: `wss://${machines[at % machines.length]}:${port + processes * Math.floor(at / machines.length)}`,
       machine: `machine-${(at % machines.length) + 1}`,
       zone: `machine-${(at % machines.length) + 1}`,
       ...regionField(regions?.[at % machines.length]),
-    }));
+    })).flatMap((first) => withSiblings(first, processes));
   },
 
   gatewayHosts: ({ file }) => [...new Set(file.nodes.map(({ url }) => hostOf(url)))],

@@ -9,6 +9,8 @@ export interface DeployOptions {
   readonly out?: string;
   readonly cluster?: string;
   readonly nodes?: number;
+  /** The members that take the place of each node. */
+  readonly processes?: number;
   readonly machines?: readonly string[];
   readonly regions?: readonly string[];
   readonly port?: number;

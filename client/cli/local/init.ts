@@ -12,6 +12,7 @@ import { exitCodesHelp, InputError } from '../exit-codes.ts';
 import { configurationText, contentOf, type Content } from './configuration-text.ts';
 import { clusterNameFor, freePorts, keepOutOfGit, urlOf } from './local-cluster.ts';
 import { numberOfNodes } from './plan.ts';
+import { processCountIn } from './process-names.ts';
 import type { Terminal } from '../output/terminal.ts';
 
 interface InitOptions extends DeployOptions {
@@ -36,7 +37,7 @@ const description =
 const examples = `
 Examples:
   dtp init --for compose
-  dtp init --for systemd --machines 10.0.0.1,10.0.0.2,10.0.0.3 --nodes 6
+  dtp init --for systemd --machines 10.0.0.1,10.0.0.2,10.0.0.3 --processes 4
   dtp init --for kubernetes --namespace shop --image example/dtp-cluster:1`;
 
 const matching =
@@ -96,6 +97,7 @@ export function registerInit(program: Command, terminal: Terminal): void {
     .option('--out <folder>', 'with --for: where to write them (default: deploy/<target>)')
     .option('--cluster <name>', 'with --for: the name of a new cluster (default: that of this project’s)', clusterName)
     .option('--machines <hosts>', 'for systemd: the machines, over which the nodes are spread evenly', machinesIn)
+    .option('--processes <count>', 'with --for: the members on each machine, to use more cores', processCountIn)
     .option('--regions <names>', 'for systemd: the region of each machine, in the same order', regionsIn)
     .option('--port <number>', 'with --for: the first port on each machine (default: 7101)', portNumber)
     .option('--namespace <name>', 'for kubernetes: the namespace (default: default)', namespaceName)

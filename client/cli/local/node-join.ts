@@ -19,13 +19,14 @@ import {
   type ShapeChangeRequest,
   type VersionedView,
 } from '../../index.ts';
-import { whyRemoved } from '../../wire/placement/full-view.ts';
+import { groupsIn, whyRemoved } from '../../wire/placement/full-view.ts';
 import { checkChange } from '../cluster/change-checks.ts';
 import { untilComplete } from '../connection.ts';
 import { describePlan, planAsJson, withSchemeOf } from '../output/change-text.ts';
 import { InputError } from '../exit-codes.ts';
 import { followChange } from '../cluster/follow-change.ts';
 import { shellCode, spawnNode, type NodeOptions } from './node-process.ts';
+import { checkMemberCount } from './process-names.ts';
 import { checkUrl } from './url-check.ts';
 import type { Terminal } from '../output/terminal.ts';
 
@@ -38,6 +39,8 @@ export interface JoinOptions extends NodeOptions {
   readonly region?: string;
   readonly machine?: string;
   readonly replicas?: number;
+  /** With `--processes`, the IDs of all nodes on this machine. */
+  readonly siblings?: readonly string[];
   /** False skips the test of `url` before the node joins. */
   readonly urlCheck?: boolean;
 }
@@ -141,7 +144,7 @@ export async function join(applicants: readonly Applicant[], terminal: Terminal)
     const entries: (JoiningNode | null)[] = [];
     for (const each of applications) entries.push(await each.entryFor(view, db));
     const joining = entries.filter((each) => each !== null);
-    return joining.length === 0 ? null : { join: joining, replicas };
+    return joining.length === 0 ? null : { ...onOneMachine(joining, options.siblings, view), replicas };
   };
   const tls = tlsOf(options);
   // Run the node's own check first: it gives a clearer error for a certificate of another node.
@@ -151,6 +154,34 @@ export async function join(applicants: readonly Applicant[], terminal: Terminal)
     .then(() => admit(db, terminal, { json, requestFor, vet, say: reporterFor(terminal, json) }))
     .finally(() => db.close());
   for (const each of applications) await each.note(admitted);
+}
+
+/** New nodes take their machine's name, zone, region and weight from a sibling that is a member. */
+function onOneMachine(joining: readonly JoiningNode[], siblings: readonly string[] | undefined, { members }: FullView): ShapeChangeRequest {
+  if (siblings === undefined) return { join: joining };
+  checkMemberCount(new Set([...members.map(({ id }) => id), ...siblings]).size);
+  const present = members.filter(({ id }) => siblings.includes(id));
+  const [model] = present;
+  const machine = model?.machine ?? joining[0]?.machine ?? siblings[0] ?? null;
+  return {
+    machines: Object.fromEntries(present.map(({ id }) => [id, machine])),
+    join: joining.map(({ id, url, weight = model?.weight, zone, region }) => ({
+      id,
+      url,
+      weight,
+      machine,
+      zone: zone ?? model?.zone,
+      region: region ?? model?.region,
+    })),
+  };
+}
+
+/** Rejects with NotStarted if the node could not start. */
+export async function vetNode(options: JoinOptions, directory: string): Promise<void> {
+  const wasThere = existsSync(directory);
+  const code = shellCode(await spawnNode({ ...options, vet: true }).ended);
+  if (code !== nodeExitCodes.stopped) throw new NotStarted(code);
+  if (!wasThere) await rmdir(directory);
 }
 
 async function applicationOf({ options, directory }: Applicant, terminal: Terminal): Promise<Application | null> {
@@ -177,12 +208,7 @@ async function applicationOf({ options, directory }: Applicant, terminal: Termin
     region,
     machine,
   };
-  const vet = async (): Promise<void> => {
-    const wasThere = existsSync(directory);
-    const code = shellCode(await spawnNode({ ...options, url, vet: true }).ended);
-    if (code !== nodeExitCodes.stopped) throw new NotStarted(code);
-    if (!wasThere) await rmdir(directory);
-  };
+  const vet = (): Promise<void> => vetNode({ ...options, url }, directory);
   let isUrlChecked = options.urlCheck === false;
   const vetUrl = async ({ members }: FullView): Promise<void> => {
     if (isUrlChecked) return;
@@ -285,15 +311,19 @@ export async function followJoin(
       tls: tlsOf(options),
     });
     try {
-      const { members, replicationFactor: replicas } = await followChange(db, terminal, { json, signal });
+      const joined = await followChange(db, terminal, { json, signal });
+      const { members, replicationFactor: replicas } = joined;
       const ids = members.filter(({ state }) => state === 'in').map((member) => member.id);
       if (!ids.includes(id)) return;
       const isReachable = (nodes: readonly NodeStatus[]): boolean =>
         nodes.some((node) => node.id === id && node.reachable);
       const nodes = await untilComplete(() => db.status({ signal }), isReachable);
       const [reachable, own] = [isReachable(nodes), nodes.find((node) => node.id === id)];
+      const placed = groupsIn(joined).some((group) => group.includes(id))
+        ? `all partitions are in place on ${ids.join(', ')}`
+        : 'it has no partitions yet (see dtp status)';
       const text = reachable
-        ? `${id} has joined: all partitions are in place on ${ids.join(', ')}.`
+        ? `${id} has joined: ${placed}.`
         : `Warning: ${id} is a member now, but this machine cannot reach it at ${own?.url}: ${own?.reason}. ` +
           `If clients cannot either (dtp status), correct the address: dtp replace ${id} --with <url>`;
       reporterFor(terminal, json)('joined', { id, members: ids, replicas, reachable }, text);

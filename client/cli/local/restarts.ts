@@ -26,7 +26,17 @@ export class Restarts {
   pauseMs({ code, signal }: Ended, lastedMs: number): number | null {
     if (lastedMs >= crashFreeMs) this.#crashes = 0;
     if (isFaultSignal(signal)) return ++this.#crashes > crashesBeforeCheck ? null : 0;
-    if (code !== nodeExitCodes.restart) return null;
+    return code === nodeExitCodes.restart ? this.#backoffMs(lastedMs) : null;
+  }
+
+  /** A service manager does not notice the end of one node among several, so their supervisor applies its rules. */
+  pauseMsAsService({ code }: Ended, lastedMs: number): number | null {
+    const { stopped, usage, configuration, fatal, directory } = nodeExitCodes;
+    const isFinal = [stopped, usage, configuration, fatal, directory].some((each) => each === code);
+    return isFinal ? null : Math.max(pauseMsMin, this.#backoffMs(lastedMs));
+  }
+
+  #backoffMs(lastedMs: number): number {
     this.#quickExits = lastedMs < stableRunMs ? this.#quickExits + 1 : 0;
     return this.#quickExits === 0 ? 0 : doubledMs(pauseMsMin, this.#quickExits - 1, pauseMsMax);
   }

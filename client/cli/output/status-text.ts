@@ -3,13 +3,14 @@ import { upgradeIn } from '../../index.ts';
 import type { NodeRelease, NodeStatus } from '../../index.ts';
 import { conflictsIn, sickMembers, newestOf } from '../../admin/status.ts';
 import { diagnose, failuresTolerated, survivalIn, type ClusterState } from '../../diagnosis/diagnose.ts';
-import { describeHealing, describeTolerance, describeWaiting } from '../../diagnosis/healing.ts';
+import { describeHealing, describeTolerance } from '../../diagnosis/healing.ts';
+import { placementAdvice } from '../../diagnosis/placement-advice.ts';
 import { describeEncryption } from '../../diagnosis/encryption-text.ts';
 import { describeHistory } from '../../diagnosis/history-text.ts';
 import { cell, dig, diskFaultOf, isRefusing } from '../../diagnosis/node-text.ts';
 import { describeBackup } from '../../diagnosis/notices.ts';
 import { describeSurvival } from '../../diagnosis/survival.ts';
-import { hasRegions, membersBy, sharesMachines } from '../../wire/placement/domains.ts';
+import { groupedByMachine, hasRegions, membersBy, sharesMachines } from '../../wire/placement/domains.ts';
 import type { Member } from '../../wire/placement/view.ts';
 import { formatKey } from '../data/keys.ts';
 import { duration } from '../../text/duration.ts';
@@ -80,24 +81,30 @@ export function stateOf(node: NodeStatus, all: readonly NodeStatus[]): ['red' | 
 
 export function describeStatus(nodes: readonly NodeStatus[], look: Look, more: Omit<ClusterState, 'nodes'> = {}): string[] {
   const answering = nodes.filter(({ reachable }) => reachable);
+  const members = more.groups?.view.members ?? [];
+  const lastColumns = [...releaseColumns, ...machineColumns(members)];
   const rows = (columns: readonly Column[], of: readonly NodeStatus[], width = look.columns): string[] =>
-    table(columns.map(({ title }) => title), of.map((node) => columns.map(({ cell }) => cell(node, look, nodes))), { ...look, columns: width });
-  const whole = rows([...nodeColumns, ...partitionColumns, ...releaseColumns], nodes, undefined);
+    table(columns.map(({ title }) => title), groupedByMachine(of, members).map((node) => columns.map(({ cell }) => cell(node, look, nodes))), { ...look, columns: width });
+  const whole = rows([...nodeColumns, ...partitionColumns, ...lastColumns], nodes, undefined);
   const fits = look.columns === undefined || widthOf(whole) <= look.columns;
-  const lines = fits ? whole : rows([...nodeColumns, ...releaseColumns], nodes);
+  const lines = fits ? whole : rows([...nodeColumns, ...lastColumns], nodes);
   if (answering.length > 0 && !fits) lines.push('', ...rows([idColumn, ...partitionColumns], answering));
   if (answering.length > 0) lines.push('', ...rows(transactionColumns, answering));
   const facts = [describePlacement, describeHistory, describeEncryption, describeBackup].flatMap((describe) => describe(answering));
   lines.push(...facts.flatMap((line) => ['', wrap(line, look.columns)]));
   lines.push(...describeConflicts(conflictsIn(answering, describeKey), look));
   const tolerance = more.groups === undefined || answering.length === 0 ? [] : [
-    ...describeDomains(more.groups.view.members), ...describeWaiting(nodes, more.groups),
+    ...describeDomains(more.groups.view.members), ...placementAdvice(nodes, more.groups),
     describeTolerance(failuresTolerated(nodes, more.groups)), ...describeSurvival(survivalIn(nodes, more.groups)),
   ];
   const healing = [...tolerance, ...describeHealing(nodes)];
   if (healing.length > 0) lines.push('', ...healing.map((line) => wrap(line, look.columns)));
   const said = diagnose({ nodes, formatKey, ...more }).flatMap(({ details }) => details);
   return said.length === 0 ? lines : [...lines, '', ...said.map((line) => look.paint('yellow', wrap(line, look.columns)))];
+}
+
+function machineColumns(members: readonly Member[]): Column[] {
+  return sharesMachines(members) ? [{ title: 'machine', cell: (node) => cell(members.find(({ id }) => id === node.id)?.machine) }] : [];
 }
 
 function describeDomains(members: readonly Member[]): string[] {

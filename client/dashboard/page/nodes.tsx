@@ -1,16 +1,31 @@
 /** The ring, the table of nodes, and the progress of long operations. */
 import type { VNode } from 'preact';
-import type { Operation, Overview } from '../model.ts';
+import type { NodeRow, Operation, Overview } from '../model.ts';
 import { bytes, count, duration, short, unknown } from './format.ts';
 import { NumberCell, Sign, Table } from './parts.tsx';
 import { Ring } from './ring.tsx';
+
+/** A row above the first member of each machine, if any machine has several. */
+function machineHeading(node: NodeRow, nodes: readonly NodeRow[]): VNode | null {
+  const on = ({ id, machine }: NodeRow): NodeRow[] => nodes.filter((each) => each.id === id || (machine !== null && each.machine === machine));
+  const members = on(node);
+  if (members[0] !== node || nodes.every((each) => on(each).length === 1)) return null;
+  return (
+    <tr key={`machine of ${node.id}`} class="machine">
+      <th class="wide" colSpan={7}>
+        Machine {node.machine ?? `of ${node.id}`}: {members.filter(({ state }) => state === 'up').length} of {members.length} up
+      </th>
+    </tr>
+  );
+}
 
 export function Nodes({ overview: { availability, nodes } }: { overview: Overview }): VNode {
   return (
     <section class="nodes" aria-label="Nodes">
       <Ring availability={availability} nodes={nodes} />
       <Table name="cards" head={['Node', 'State', 'Replicas', 'CPU#', 'Memory#', 'Data#', 'Disk free#']}>
-        {nodes.map((node, index) => (
+        {nodes.flatMap((node, index) => [
+          machineHeading(node, nodes),
           <tr key={node.id} class={node.level} data-node={node.id}>
             <th scope="row">
               <i class={`swatch color-${index % 8}`} />
@@ -37,8 +52,8 @@ export function Nodes({ overview: { availability, nodes } }: { overview: Overvie
             <NumberCell label="Memory">{bytes(node.memoryBytes)}</NumberCell>
             <NumberCell label="Data">{bytes(node.dataBytes)}</NumberCell>
             <NumberCell label="Disk free">{bytes(node.freeBytes)}</NumberCell>
-          </tr>
-        ))}
+          </tr>,
+        ])}
       </Table>
     </section>
   );

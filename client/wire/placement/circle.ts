@@ -1,6 +1,6 @@
 /** The circular node order of the `chain` placement, in which each node forms a replica group with its successors. */
-import { machineOf, membersBy, needsSpread, Spread, zoneOf } from './domains.ts';
-import type { Member } from './view.ts';
+import { domainOf, machineOf, membersBy, needsSpread, Spread, zoneOf } from './domains.ts';
+import type { Member, View } from './view.ts';
 
 /** A chain requires equal weights: all replicas of a heavy node's partitions would fall on its successors. */
 export function hasEqualWeights(members: readonly Member[]): boolean {
@@ -43,4 +43,18 @@ function deal(domains: readonly Member[][]): Member[] {
   const dealt = domains.toSorted((a, b) => b.length - a.length).flat();
   const laps = Math.max(...domains.map(({ length }) => length));
   return Array.from({ length: laps }, (_, lap) => dealt.filter((_member, i) => i % laps === lap)).flat();
+}
+
+export function fitsChain({ members, replicationFactor }: Pick<View, 'members' | 'replicationFactor'>): boolean {
+  return hasEqualWeights(members) && spreadFaults(circleOf(members), replicationFactor) === 0;
+}
+
+/** Why a chain leaves this member out (admin/goal-circle.ts); empty if its failure domains are not the cause. */
+export function describeWait(member: Member, members: readonly Member[]): string[] {
+  const kind = (['region', 'zone', 'machine'] as const).find((each) => {
+    const name = domainOf(each, member);
+    const { length } = members.filter((other) => domainOf(each, other) === name);
+    return name !== null && length > 1 && length < members.length;
+  });
+  return kind === undefined ? [] : [`${member.id} waits without partitions until the other ${kind}s have as many members`];
 }

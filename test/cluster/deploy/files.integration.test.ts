@@ -128,3 +128,24 @@ it.each([
   });
   expect(readdirSync(project.folder)).toEqual(['package.json']);
 });
+
+it('--processes gives each machine several members, also in existing pods', async () => {
+  const project = newProject();
+  const tooMany = await project.dtp('init', '--for', 'compose', '--processes', '22');
+  expect(tooMany).toMatchObject({ code: 5, stderr: expect.stringContaining('66 members') });
+  await project.init('compose', '--nodes', '2', '--processes', '2');
+  expect(Object.keys(parse(project.read('deploy/compose/compose.yaml')).services)).toEqual(['n1', 'n1-2', 'n2', 'n2-2']);
+
+  await project.init('kubernetes', '--cluster', 'shop', '--processes', '2');
+  const grow = ['kubernetes', '--processes', '3', '--force'];
+  expect((await project.dtp('init', '--for', ...grow)).stderr).toContain('dtp certs node shop-2-3 --host shop-2.shop');
+  await project.dtp('certs', 'node', 'shop-0-3', 'shop-1-3', 'shop-2-3', '--config', 'deploy/kubernetes/cluster.config.json');
+  await project.init(...grow);
+  const { replicas, template } = validResources(project.read('deploy/kubernetes/cluster.yaml')).StatefulSet.spec;
+  const [{ command, resources, readinessProbe }] = template.spec.containers;
+  expect(replicas).toBe(3);
+  expect(command.at(-1)).toMatch(/shop-0\|shop-1\|shop-2\) .* --processes 3/);
+  expect(resources.requests).toEqual({ cpu: '3', memory: '3Gi' });
+  expect(readinessProbe.exec.command.at(-1)).toContain(':7103/readyz');
+  expect(project.read('deploy/kubernetes/kustomization.yaml')).toContain('certs/shop-2-3.key');
+});

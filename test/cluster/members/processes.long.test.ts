@@ -32,11 +32,11 @@ it('dtp node --processes adds a machine, which is restarted and drained by its n
   await eventually('both have joined', () => machine.stderr.includes('m5-2 has joined'));
   const replicasOnIt = groupsIn((await db.members()).view).map((ids) => ids.filter((id) => id.startsWith('m5')).length);
   expect(Math.max(...replicasOnIt)).toBe(1);
-  expect(await cluster.dtp('status')).toMatchObject(printing(0, /m5 \(m5-1, m5-2\)[^]*loss of any one machine/));
-  expect(await cluster.dtp('maintenance', 'M5', '--for', '1s')).toMatchObject(printing(0, /^m5-1 .*\nm5-2 .*\n$/));
-  expect(await cluster.dtp('restart', '--machine', 'm5')).toMatchObject(printing(0, /^(m5-. has been .*\n){2}$/));
+  expect(await cluster.dtp('status')).toMatchObject(printing(0, /m5 \(m5, m5-2\)[^]*loss of any one machine/));
+  expect(await cluster.dtp('maintenance', '--machine', 'M5', '--for', '1s')).toMatchObject(printing(0, /^m5 .*\nm5-2 .*\n$/));
+  expect(await cluster.dtp('restart', '--machine', 'm5')).toMatchObject(printing(0, /^(m5(-2)? has been .*\n){2}$/));
   const drained = await cluster.dtp('drain', '--machine', 'm5', '--dry-run');
-  expect(drained).toMatchObject(printing(0, /m5-1 leaves[^]*m5-2 leaves/));
+  expect(drained).toMatchObject(printing(0, /m5 leaves[^]*m5-2 leaves/));
 });
 
 it('an evacuated member holds back neither a bulk load nor the feature level, and is told to upgrade', async () => {

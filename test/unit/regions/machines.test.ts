@@ -2,7 +2,11 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { planFor } from '../../../client/admin/change-plan.ts';
+import { checkMemory } from '../../../client/cli/local/node-processes.ts';
+import { withPortRaised } from '../../../client/cli/local/process-names.ts';
+import { describeStatus } from '../../../client/cli/output/status-text.ts';
 import { unevenShares } from '../../../client/diagnosis/healing.ts';
+import { placementAdvice } from '../../../client/diagnosis/placement-advice.ts';
 import { ReplicaGroups } from '../../../client/diagnosis/replicas.ts';
 import { fullViewOf, groupsIn } from '../../../client/wire/placement/full-view.ts';
 import { successorBy } from '../../../client/wire/placement/proposal.ts';
@@ -65,4 +69,49 @@ it('the status names a member with more than 1.5 times its share', () => {
   };
   expect(warningsFor([3, 3, 3])).toEqual([]);
   expect(warningsFor([1, 3, 3])).toEqual(['m0-0 holds 128 partitions, 2.3 times its share of 55']);
+});
+
+const inZone = (at: number) => ({ id: `n${at + 1}`, url: `ws://n${at + 1}:1`, zone: `z${at % 3}` });
+const zoned = (size: number, partitions = 128) =>
+  founded(checkConfig({ cluster: 'shop', partitions, nodes: Array.from({ length: size }, (_, at) => inZone(at)) }).config.view);
+const after = ({ view, proposal }) => fullViewOf({ epoch: 1, cluster: 'shop', partitions: view.partitions, ...proposal.goal });
+
+function groupsOf(view) {
+  const groups = groupsIn(view);
+  return new ReplicaGroups(view, (each) => groups[each]);
+}
+
+it('three single joins to 21 nodes in three zones keep the chain, and copy little', () => {
+  let [view, copies] = [zoned(21, 1_024), 0];
+  for (const at of [21, 22, 23]) {
+    const plan = planFor(view, { join: [inZone(at)] });
+    [view, copies] = [after(plan), copies + plan.copies];
+  }
+  expect(groupsOf(view).count).toBe(24);
+  expect(copies).toBeLessThanOrEqual(768);
+});
+
+it('the status names a waiting member, and advises a chain only if one is possible', () => {
+  const adviceFor = (request) =>
+    placementAdvice([{ epoch: 2, membership: { moves: null } }], groupsOf(after(planFor(zoned(9), request)))).join();
+  expect(adviceFor({ join: [inZone(9)] })).toBe('n10 waits without partitions until the other zones have as many members');
+  expect(adviceFor({ placement: 'ring' })).toMatch(/^A chain would have 9 replica groups instead of 2\d,/);
+  expect(adviceFor({ placement: 'ring', join: [inZone(9)] })).toBe('');
+  expect(adviceFor({ weights: { n1: 2 } })).toBe('');
+});
+
+it('the status lists the members machine by machine', () => {
+  const view = founded(configOf([1, 2, 3, 4, 5, 6].map((at) => node(`n${at}`, `m${at % 3}`))).config.view);
+  const nodes = view.members.map(({ id, url }) => ({ id, url, reachable: false }));
+  const lines = describeStatus(nodes, { paint: (_color, text) => text }, { groups: groupsOf(view) });
+  const rows = lines.filter((line) => /^n\d +ws:/.test(line)).map((line) => line.trim().replace(/ .* /, ' '));
+  expect(rows).toEqual(['n1 m1', 'n4 m1', 'n2 m2', 'n5 m2', 'n3 m0', 'n6 m0']);
+});
+
+it('processes are refused if memory or ports do not suffice', () => {
+  expect(() => checkMemory(4, 3.8 * 2 ** 30)).not.toThrow();
+  expect(() => checkMemory(5, 3.8 * 2 ** 30)).toThrow('has 3.8 GiB. Run at most 4');
+  expect(withPortRaised('[::1]:7101', 2)).toBe('[::1]:7103');
+  expect(withPortRaised('0.0.0.0', 2)).toBe('0.0.0.0');
+  expect(() => withPortRaised('ws://a:65535', 1)).toThrow('exceed 65535');
 });
