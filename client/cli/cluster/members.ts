@@ -98,11 +98,21 @@ export function registerMembers(program: Command, terminal: Terminal, finish: (c
     .argument('[node]', 'the node id')
     .option('--machine <name>', 'all members on a machine, which get consecutive ports')
     .requiredOption('--with <url>', 'the new address, as ws://host:port', addressIn);
-  withChangeOptions(replace, replaceHelp).action(async (id: string | undefined, { machine, ...options }: ReplaceOptions) => {
-    if (machine === undefined) return run({ replace: id ?? replace.error("error: missing required argument 'node'"), url: options.with }, options);
-    if (id !== undefined) throw new InputError('specify a node or --machine, not both', 'usage');
-    finish(await withDatabase(options, async (db) => replaceMachine(db, await statusOf(db), { ...options, machine }, terminal)));
-  });
+  withChangeOptions(replace, replaceHelp).action(
+    async (id: string | undefined, { machine, ...options }: ReplaceOptions) => {
+      if (machine === undefined)
+        return run(
+          { replace: id ?? replace.error("error: missing required argument 'node'"), url: options.with },
+          options,
+        );
+      if (id !== undefined) throw new InputError('specify a node or --machine, not both', 'usage');
+      finish(
+        await withDatabase(options, async (db) =>
+          replaceMachine(db, await statusOf(db), { ...options, machine }, terminal),
+        ),
+      );
+    },
+  );
 
   const reshape = program
     .command('change')

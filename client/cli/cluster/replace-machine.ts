@@ -24,7 +24,12 @@ export async function replaceMachine(
   const say = (text: string): void => void (options.json === true || terminal.out(withSchemeOf(nodes, text)));
   say(`Machine ${options.machine} moves: ${requests.map(({ replace: id, url }) => `${id} to ${url}`).join(', ')}.`);
   for (const [at, request] of requests.entries()) {
-    const code = await new ChangeRun(db, request, { ...options, wait: false, ...(at > 0 && { yes: true }) }, terminal).run(nodes);
+    const code = await new ChangeRun(
+      db,
+      request,
+      { ...options, wait: false, ...(at > 0 && { yes: true }) },
+      terminal,
+    ).run(nodes);
     if (code !== exitCodes.done) return code;
   }
   if (options.dryRun === true) return exitCodes.done;

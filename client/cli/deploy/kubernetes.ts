@@ -121,7 +121,9 @@ export const kubernetes: Target = {
         ...(options.image === undefined ? [] : [`docker push ${image}`]),
         'kubectl apply -k .',
         'sh update.sh',
-        ...members.map(({ pod, url }, at) => `kubectl --namespace ${namespace} port-forward ${pod} ${port + at}:${portOf(url)} &`),
+        ...members.map(
+          ({ pod, url }, at) => `kubectl --namespace ${namespace} port-forward ${pod} ${port + at}:${portOf(url)} &`,
+        ),
         `export DTP_NODES=${forwarded.join()}`,
       ],
       warnings: [
@@ -143,9 +145,14 @@ function namingOf({ file, options }: Deployment): Naming {
   const listed = Math.ceil(file.nodes.length / size);
   const { processes = listed } = options;
   if (processes < listed)
-    throw new InputError(`${file.file} has ${listed} members for each pod. Drain the others before you lower --processes.`, 'refused');
+    throw new InputError(
+      `${file.file} has ${listed} members for each pod. Drain the others before you lower --processes.`,
+      'refused',
+    );
   const pods = Array.from({ length: size }, (_, at) => `${name}-${at}`);
-  const members = pods.flatMap((pod) => withSiblings({ id: pod, pod, url: `ws://${pod}.${domain}:${port}` }, processes));
+  const members = pods.flatMap((pod) =>
+    withSiblings({ id: pod, pod, url: `ws://${pod}.${domain}:${port}` }, processes),
+  );
   checkMemberCount(members.length);
   const stray = file.nodes.find((node) => !members.some((each) => each.id === node.id && each.url === node.url));
   if (stray === undefined) return { name, namespace, domain, port, pods, processes, members };
@@ -164,7 +171,9 @@ function certificatesOf(deployment: Deployment): string[] {
     return tls === undefined || existsSync(tls.certificate) ? [] : [`  dtp certs node ${id} --host ${hostOf(url)}`];
   });
   if (commands.length > 0)
-    throw new InputError(`The new members need certificates. Run this in ${deployment.folder}:\n${commands.join('\n')}`);
+    throw new InputError(
+      `The new members need certificates. Run this in ${deployment.folder}:\n${commands.join('\n')}`,
+    );
   const all = members.flatMap(({ id }) => file.tlsOf(id) ?? []);
   const names = all.flatMap(({ authority, certificate, key }) => [authority, certificate, key]);
   const inFolder = [...new Set(names)].map((each) => nameInFolder(deployment, each));
@@ -282,7 +291,10 @@ function container(deployment: Deployment, naming: Naming, image: string): objec
     readinessProbe: processes === 1 ? probe('/readyz', 2, 3) : allReadyProbe(naming),
     terminationMessagePolicy: 'FallbackToLogsOnError',
     // No processor limit: a throttled node looks like a failed one to its peers.
-    resources: { requests: { cpu: `${processes}`, memory: `${processes}Gi` }, limits: { memory: `${2 * processes}Gi` } },
+    resources: {
+      requests: { cpu: `${processes}`, memory: `${processes}Gi` },
+      limits: { memory: `${2 * processes}Gi` },
+    },
     securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
     volumeMounts: [
       { name: 'data', mountPath: dataFolder },

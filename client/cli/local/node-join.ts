@@ -157,7 +157,11 @@ export async function join(applicants: readonly Applicant[], terminal: Terminal)
 }
 
 /** New nodes take their machine's name, zone, region and weight from a sibling that is a member. */
-function onOneMachine(joining: readonly JoiningNode[], siblings: readonly string[] | undefined, { members }: FullView): ShapeChangeRequest {
+function onOneMachine(
+  joining: readonly JoiningNode[],
+  siblings: readonly string[] | undefined,
+  { members }: FullView,
+): ShapeChangeRequest {
   if (siblings === undefined) return { join: joining };
   checkMemberCount(new Set([...members.map(({ id }) => id), ...siblings]).size);
   const present = members.filter(({ id }) => siblings.includes(id));

@@ -25,7 +25,10 @@ interface Address {
 }
 
 export function directoryOf({ id, config, dataDirectory }: JoinOptions): string {
-  return path.join(dataDirectory ?? (config === undefined ? dataDirectoryDefault : new ClusterFile(config).dataDirectory), id);
+  return path.join(
+    dataDirectory ?? (config === undefined ? dataDirectoryDefault : new ClusterFile(config).dataDirectory),
+    id,
+  );
 }
 
 /** @throws InputError, NotStarted, ClusterFileError. */
@@ -46,7 +49,8 @@ export async function processesOf(first: JoinOptions, count: number, terminal: T
     addresses.push(address);
     const isMember = note !== null || (entry !== undefined && (first.join === undefined || hasData(directory)));
     if (isMember) processes.members.push({ ...first, ...address, url: first.url && address.url });
-    else processes.joining.push({ ...first, ...address, join: first.join ?? known.map(({ url }) => url), siblings: ids });
+    else
+      processes.joining.push({ ...first, ...address, join: first.join ?? known.map(({ url }) => url), siblings: ids });
   }
   if (first.join === undefined && processes.joining[0]?.id === first.id) throw unknownNode(first.id);
   await checkPorts(addresses, known, terminal);
@@ -80,14 +84,20 @@ export function checkMemory(count: number, bytes: number): void {
   throw new InputError(`${problem} Run at most ${Math.ceil(gib)}, or add memory.`, 'refused');
 }
 
-async function checkPorts(addresses: readonly Address[], members: readonly Member[], terminal: Terminal): Promise<void> {
+async function checkPorts(
+  addresses: readonly Address[],
+  members: readonly Member[],
+  terminal: Terminal,
+): Promise<void> {
   const others = members.filter(({ id }) => !addresses.some((own) => own.id === id));
   for (const address of addresses) {
     const { id, url, listen = url } = address;
     const holder = [...others, ...addresses].find((each) => each.id !== id && each.url === url);
     if (holder === undefined && !(await isInUse(url, listen))) continue;
     const clash = holder === undefined ? `${listen}, which is in use` : `${url}, which is the address of ${holder.id}`;
-    terminal.note(`No node was started: ${id} needs ${clash}. --processes needs ${addresses.length} consecutive free ports.`);
+    terminal.note(
+      `No node was started: ${id} needs ${clash}. --processes needs ${addresses.length} consecutive free ports.`,
+    );
     throw new NotStarted(nodeExitCodes.address);
   }
 }

@@ -21,8 +21,15 @@ export function withPortRaised(address: string, by: number): string {
   });
 }
 
-export function withSiblings<Node extends { readonly id: string; readonly url: string }>(first: Node, count: number): Node[] {
-  return Array.from({ length: count }, (_, at) => ({ ...first, id: processId(first.id, at), url: withPortRaised(first.url, at) }));
+export function withSiblings<Node extends { readonly id: string; readonly url: string }>(
+  first: Node,
+  count: number,
+): Node[] {
+  return Array.from({ length: count }, (_, at) => ({
+    ...first,
+    id: processId(first.id, at),
+    url: withPortRaised(first.url, at),
+  }));
 }
 
 export function checkMemberCount(count: number): void {

@@ -11,7 +11,15 @@ import type { Terminal } from '../output/terminal.ts';
 import { onEndOfShell } from '../parent.ts';
 import { followJoin, join, tlsOf, vetNode, type JoinOptions } from './node-join.ts';
 import { formatLogLine, parseLogLine } from './node-log.ts';
-import { adviceAfter, describeEnding, shellCode, spawnNode, type Ended, type NodeProcess, type OnLine } from './node-process.ts';
+import {
+  adviceAfter,
+  describeEnding,
+  shellCode,
+  spawnNode,
+  type Ended,
+  type NodeProcess,
+  type OnLine,
+} from './node-process.ts';
 import { directoryOf, type Processes } from './node-processes.ts';
 import { Restarts, restartInWords } from './restarts.ts';
 
@@ -40,7 +48,8 @@ export class Supervisor {
     // A missing certificate must not leave half of a new machine in the cluster.
     if (members.length === 0 && this.#hasSeveral) for (const each of joining) await vetNode(each, directoryOf(each));
     for (const each of members) this.#start(each, null);
-    if (joining.length > 0) await Promise.all([...this.#processes.values()].map(({ ready, ended }) => Promise.race([ready, ended])));
+    if (joining.length > 0)
+      await Promise.all([...this.#processes.values()].map(({ ready, ended }) => Promise.race([ready, ended])));
     // A node's certificate can add only that node. Otherwise all join in one change, which copies less.
     const batches = joining.some((each) => tlsOf(each) === undefined) ? [joining] : joining.map((each) => [each]);
     for (const batch of batches) {
@@ -57,7 +66,10 @@ export class Supervisor {
   async #join(batch: readonly JoinOptions[]): Promise<void> {
     for (let failures = 0; !this.#stopping.signal.aborted; failures++) {
       try {
-        return await join(batch.map((options) => ({ options, directory: directoryOf(options) })), this.#terminal);
+        return await join(
+          batch.map((options) => ({ options, directory: directoryOf(options) })),
+          this.#terminal,
+        );
       } catch (error) {
         if (this.#processes.size === 0) throw error;
         const pauseMs = doubledMs(joinPauseMs.first, failures, joinPauseMs.max);

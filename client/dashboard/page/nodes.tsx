@@ -7,13 +7,15 @@ import { Ring } from './ring.tsx';
 
 /** A row above the first member of each machine, if any machine has several. */
 function machineHeading(node: NodeRow, nodes: readonly NodeRow[]): VNode | null {
-  const on = ({ id, machine }: NodeRow): NodeRow[] => nodes.filter((each) => each.id === id || (machine !== null && each.machine === machine));
+  const on = ({ id, machine }: NodeRow): NodeRow[] =>
+    nodes.filter((each) => each.id === id || (machine !== null && each.machine === machine));
   const members = on(node);
   if (members[0] !== node || nodes.every((each) => on(each).length === 1)) return null;
   return (
     <tr key={`machine of ${node.id}`} class="machine">
       <th class="wide" colSpan={7}>
-        Machine {node.machine ?? `of ${node.id}`}: {members.filter(({ state }) => state === 'up').length} of {members.length} up
+        Machine {node.machine ?? `of ${node.id}`}: {members.filter(({ state }) => state === 'up').length} of{' '}
+        {members.length} up
       </th>
     </tr>
   );

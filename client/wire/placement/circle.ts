@@ -56,5 +56,7 @@ export function describeWait(member: Member, members: readonly Member[]): string
     const { length } = members.filter((other) => domainOf(each, other) === name);
     return name !== null && length > 1 && length < members.length;
   });
-  return kind === undefined ? [] : [`${member.id} waits without partitions until the other ${kind}s have as many members`];
+  return kind === undefined
+    ? []
+    : [`${member.id} waits without partitions until the other ${kind}s have as many members`];
 }

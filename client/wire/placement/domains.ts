@@ -87,7 +87,10 @@ export function membersBy<Name>(members: readonly Member[], nameOf: (member: Mem
 }
 
 /** Sorts the entries so that the members of one machine are adjacent. Otherwise their order is kept. */
-export function groupedByMachine<Entry extends Pick<Member, 'id'>>(entries: readonly Entry[], members: readonly Member[]): Entry[] {
+export function groupedByMachine<Entry extends Pick<Member, 'id'>>(
+  entries: readonly Entry[],
+  members: readonly Member[],
+): Entry[] {
   const machines = new Map(members.map((member) => [member.id, machineOf(member)]));
   const names = entries.map(({ id }) => machines.get(id));
   return entries.toSorted((a, b) => names.indexOf(machines.get(a.id)) - names.indexOf(machines.get(b.id)));

@@ -134,12 +134,25 @@ it('--processes gives each machine several members, also in existing pods', asyn
   const tooMany = await project.dtp('init', '--for', 'compose', '--processes', '22');
   expect(tooMany).toMatchObject({ code: 5, stderr: expect.stringContaining('66 members') });
   await project.init('compose', '--nodes', '2', '--processes', '2');
-  expect(Object.keys(parse(project.read('deploy/compose/compose.yaml')).services)).toEqual(['n1', 'n1-2', 'n2', 'n2-2']);
+  expect(Object.keys(parse(project.read('deploy/compose/compose.yaml')).services)).toEqual([
+    'n1',
+    'n1-2',
+    'n2',
+    'n2-2',
+  ]);
 
   await project.init('kubernetes', '--cluster', 'shop', '--processes', '2');
   const grow = ['kubernetes', '--processes', '3', '--force'];
   expect((await project.dtp('init', '--for', ...grow)).stderr).toContain('dtp certs node shop-2-3 --host shop-2.shop');
-  await project.dtp('certs', 'node', 'shop-0-3', 'shop-1-3', 'shop-2-3', '--config', 'deploy/kubernetes/cluster.config.json');
+  await project.dtp(
+    'certs',
+    'node',
+    'shop-0-3',
+    'shop-1-3',
+    'shop-2-3',
+    '--config',
+    'deploy/kubernetes/cluster.config.json',
+  );
   await project.init(...grow);
   const { replicas, template } = validResources(project.read('deploy/kubernetes/cluster.yaml')).StatefulSet.spec;
   const [{ command, resources, readinessProbe }] = template.spec.containers;

@@ -3,8 +3,9 @@ import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../../client/index.ts';
-import { groupsIn } from '../../../client/wire/placement/full-view.ts';
-import { fourthRelease, released, spawnerOf } from '../../compat/released.ts';
+import { groupsIn, viewKey } from '../../../client/wire/placement/full-view.ts';
+import { partitionOf } from '../../../client/wire/placement/placement.ts';
+import { clientOf, fourthRelease, released, spawnerOf } from '../../compat/released.ts';
 import { eventually, untilWhole, useClusters } from '../harness.ts';
 import { run } from '../refill/damage.ts';
 import { config, printing, untilAction } from './healing.ts';
@@ -33,7 +34,9 @@ it('dtp node --processes adds a machine, which is restarted and drained by its n
   const replicasOnIt = groupsIn((await db.members()).view).map((ids) => ids.filter((id) => id.startsWith('m5')).length);
   expect(Math.max(...replicasOnIt)).toBe(1);
   expect(await cluster.dtp('status')).toMatchObject(printing(0, /m5 \(m5, m5-2\)[^]*loss of any one machine/));
-  expect(await cluster.dtp('maintenance', '--machine', 'M5', '--for', '1s')).toMatchObject(printing(0, /^m5 .*\nm5-2 .*\n$/));
+  expect(await cluster.dtp('maintenance', '--machine', 'M5', '--for', '1s')).toMatchObject(
+    printing(0, /^m5 .*\nm5-2 .*\n$/),
+  );
   expect(await cluster.dtp('restart', '--machine', 'm5')).toMatchObject(printing(0, /^(m5(-2)? has been .*\n){2}$/));
   const drained = await cluster.dtp('drain', '--machine', 'm5', '--dry-run');
   expect(drained).toMatchObject(printing(0, /m5 leaves[^]*m5-2 leaves/));
@@ -63,4 +66,22 @@ it('an evacuated member holds back neither a bulk load nor the feature level, an
   await old.start();
   await untilAction(db, 'return n4 done');
   expect(await db.verify()).toMatchObject({ identical: true });
+});
+
+it('a 0.4.0 client follows a cluster that heals without the group of the view’s key, and changes its members', async () => {
+  const cluster = await makeCluster({ nodes: 5, config });
+  await cluster.start();
+  await using db = await connect({ nodes: cluster.urls });
+  await untilWhole(db);
+  await using old = await (await clientOf(await released(fourthRelease))).connect({ nodes: cluster.urls });
+  const keys = Array.from({ length: 50 }, (_, at) => `key ${at}`);
+  for (const key of keys) await old.set(key, key);
+  const [one, other] = groupsIn((await old.members()).view)[partitionOf(viewKey, config.partitions)];
+  await Promise.all([one, other].map((id) => cluster.node(id).kill()));
+  await untilView(old, 'the other groups are healed', (view) => groupsIn(view).every((group) => group.includes(one) === group.includes(other)));
+  await Promise.all([one, other].map((id) => cluster.node(id).start()));
+  await untilView(old, 'both are back', ({ change, home }) => change === null && home === undefined);
+  const { view: begun } = await old.changeMembers({ weights: { n1: 2 } });
+  await untilView(old, 'the change is done', ({ epoch, change }) => epoch > begun.epoch && change === null);
+  expect(await old.getMany(keys)).toEqual(keys);
 });

@@ -18,10 +18,19 @@ const start = useServices();
 const hostOf = (number) => `127.0.0.${number + 1}`;
 const machineOf = (id) => id.split('-')[0];
 const pidsOf = ({ output }, id) =>
-  output.split('\n').filter((line) => line.includes('"msg":"starting"')).map((line) => JSON.parse(line)).filter(({ node }) => node === id).map(({ pid }) => pid);
+  output
+    .split('\n')
+    .filter((line) => line.includes('"msg":"starting"'))
+    .map((line) => JSON.parse(line))
+    .filter(({ node }) => node === id)
+    .map(({ pid }) => pid);
 
 async function untilHeldBy(db, count) {
-  await untilView(db, `${count} members hold partitions`, (view) => view.change === null && new Set(groupsIn(view).flat()).size === count);
+  await untilView(
+    db,
+    `${count} members hold partitions`,
+    (view) => view.change === null && new Set(groupsIn(view).flat()).size === count,
+  );
   for (const group of groupsIn((await db.members()).view)) expect(new Set(group.map(machineOf)).size).toBe(3);
 }
 
@@ -29,12 +38,18 @@ it('four machines of two members under TLS lose one, heal, take it back and rest
   const project = newProject();
   const [port] = await freePorts(1);
   const settings = { cluster: 'shop', partitions: 32, healing: { replaceAfterMs: 5_000, diskPercentMax: 100 } };
-  project.write('cluster.config.json', JSON.stringify({ ...settings, nodes: [{ id: 'n1', url: `ws://127.0.0.1:${port}` }] }));
+  project.write(
+    'cluster.config.json',
+    JSON.stringify({ ...settings, nodes: [{ id: 'n1', url: `ws://127.0.0.1:${port}` }] }),
+  );
   await project.init('systemd', '--machines', [1, 2, 3].map(hostOf).join(), '--processes', '2', '--port', `${port}`);
   const { dtp } = administrator(project, 'deploy/systemd');
   const seed = `wss://${hostOf(1)}:${port}`;
   const run = (id, ...words) =>
-    start(['node', cliProgram, 'node', '--id', id, '--processes', '2', '--data-directory', project.path(id), ...words], project.path('deploy/systemd'));
+    start(
+      ['node', cliProgram, 'node', '--id', id, '--processes', '2', '--data-directory', project.path(id), ...words],
+      project.path('deploy/systemd'),
+    );
   const machines = ['n1', 'n2', 'n3'].map((id) => run(id));
   const tls = { certificate: project.path('deploy/systemd/certs/user.administrator.pem') };
   await using db = await connect({ nodes: [seed], tls, connectTimeoutMs: 60_000 });
@@ -61,7 +76,9 @@ it('four machines of two members under TLS lose one, heal, take it back and rest
     await untilHeldBy(db, 8);
   });
   for (const number of [1, 2, 3, 4])
-    expect(await dtp('restart', '--machine', `machine-${number}`)).toMatchObject(printing(0, /^(.* has been restarted.*\n){2}$/));
+    expect(await dtp('restart', '--machine', `machine-${number}`)).toMatchObject(
+      printing(0, /^(.* has been restarted.*\n){2}$/),
+    );
   await transfers.check(db);
 });
 
@@ -86,7 +103,7 @@ it('three machines go from one process to four, a killed member is restarted, an
     expect(await machines[at].stop()).toBe(0);
     machines[at] = run('--id', id, '--processes', '4');
     await eventually(`${id} has four members`, () => machines[at].output.includes(`${id}-4 has joined`), 120_000);
-    if (at === 0) expect((await project.dtp('status')).stdout).toMatch(/n1-2 waits without partitions/);
+    expect((await project.dtp('status')).stdout.includes('n1-2 waits without partitions')).toBe(at < 2);
   }
   await untilHeldBy(db, 12);
   expect((await db.members()).view.replicas.groups).toHaveLength(12);

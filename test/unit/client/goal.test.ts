@@ -107,7 +107,7 @@ describe('a chain', () => {
     ['abcdabcd', { join: [node(9, 'a')] }, 'chain'],
     ['abcdabcd', { drain: ['n2'] }, 'chain'],
     ['abcdef', { zones: { n2: 'a' } }, 'chain'],
-    ['abcabc', { join: [node(7, 'a')] }, 'ring'],
+    ['abcabc', { zones: { n2: 'a' } }, 'ring'],
     ['abcabc', { drain: ['n1'] }, 'ring'],
   ])('keeps replicas in distinct zones: %s, %j', (zones, request, placement) => {
     const plan = planFor(founded(zones.length, 3, zones), request);

@@ -73,8 +73,12 @@ it('the status names a member with more than 1.5 times its share', () => {
 
 const inZone = (at: number) => ({ id: `n${at + 1}`, url: `ws://n${at + 1}:1`, zone: `z${at % 3}` });
 const zoned = (size: number, partitions = 128) =>
-  founded(checkConfig({ cluster: 'shop', partitions, nodes: Array.from({ length: size }, (_, at) => inZone(at)) }).config.view);
-const after = ({ view, proposal }) => fullViewOf({ epoch: 1, cluster: 'shop', partitions: view.partitions, ...proposal.goal });
+  founded(
+    checkConfig({ cluster: 'shop', partitions, nodes: Array.from({ length: size }, (_, at) => inZone(at)) }).config
+      .view,
+  );
+const after = ({ view, proposal }) =>
+  fullViewOf({ epoch: 1, cluster: 'shop', partitions: view.partitions, ...proposal.goal });
 
 function groupsOf(view) {
   const groups = groupsIn(view);
@@ -94,7 +98,9 @@ it('three single joins to 21 nodes in three zones keep the chain, and copy littl
 it('the status names a waiting member, and advises a chain only if one is possible', () => {
   const adviceFor = (request) =>
     placementAdvice([{ epoch: 2, membership: { moves: null } }], groupsOf(after(planFor(zoned(9), request)))).join();
-  expect(adviceFor({ join: [inZone(9)] })).toBe('n10 waits without partitions until the other zones have as many members');
+  expect(adviceFor({ join: [inZone(9)] })).toBe(
+    'n10 waits without partitions until the other zones have as many members',
+  );
   expect(adviceFor({ placement: 'ring' })).toMatch(/^A chain would have 9 replica groups instead of 2\d,/);
   expect(adviceFor({ placement: 'ring', join: [inZone(9)] })).toBe('');
   expect(adviceFor({ weights: { n1: 2 } })).toBe('');
