@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { connect } from '../../../client/index.ts';
 import { groupsIn, viewKey } from '../../../client/wire/placement/full-view.ts';
 import { partitionOf } from '../../../client/wire/placement/placement.ts';
-import { clientOf, fourthRelease, released, spawnerOf } from '../../compat/released.ts';
+import { fourthRelease, load, released, spawnerOf } from '../../compat/released.ts';
 import { eventually, untilWhole, useClusters } from '../harness.ts';
 import { run } from '../refill/damage.ts';
 import { config, printing, untilAction } from './healing.ts';
@@ -73,12 +73,16 @@ it('a 0.4.0 client follows a cluster that heals without the group of the view’
   await cluster.start();
   await using db = await connect({ nodes: cluster.urls });
   await untilWhole(db);
-  await using old = await (await clientOf(await released(fourthRelease))).connect({ nodes: cluster.urls });
+  await using old = await (
+    await load(await released(fourthRelease), 'client/index.js')
+  ).connect({ nodes: cluster.urls });
   const keys = Array.from({ length: 50 }, (_, at) => `key ${at}`);
   for (const key of keys) await old.set(key, key);
   const [one, other] = groupsIn((await old.members()).view)[partitionOf(viewKey, config.partitions)];
   await Promise.all([one, other].map((id) => cluster.node(id).kill()));
-  await untilView(old, 'the other groups are healed', (view) => groupsIn(view).every((group) => group.includes(one) === group.includes(other)));
+  await untilView(old, 'the other groups are healed', (view) =>
+    groupsIn(view).every((group) => group.includes(one) === group.includes(other)),
+  );
   await Promise.all([one, other].map((id) => cluster.node(id).start()));
   await untilView(old, 'both are back', ({ change, home }) => change === null && home === undefined);
   const { view: begun } = await old.changeMembers({ weights: { n1: 2 } });
