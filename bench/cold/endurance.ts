@@ -115,7 +115,8 @@ class Endurance {
     const seconds = (Date.now() - began.getTime()) / 1_000;
     const { worstTurn, onLoop, inAllThreads } = (this.phases[name] = { ...(await this.#site.takeFaults()), seconds });
     say(
-      `${began.toISOString()} ${name}: ${number(seconds)} s, ${inAllThreads} faults, ${onLoop} on event loops, ${worstTurn} in the worst turn`,
+      `${began.toISOString()} ${name}: ${number(seconds)} s, ` +
+        `${inAllThreads} faults, ${onLoop} on event loops, ${worstTurn} in the worst turn`,
     );
   }
 }
@@ -131,7 +132,8 @@ export async function measureEndurance(options: EnduranceOptions): Promise<{ end
   const tableBytes = cluster.nodes.map(({ id }) => statSync(site.tableFile(id)).size);
   const sizes = tableBytes.map((bytes) => (bytes / 1e9).toFixed(2)).join(', ');
   say(
-    `Tables of ${sizes} GB were filled in ${number((performance.now() - filledFromMs) / 1_000)} s. ${options.rate} calls begin each second.`,
+    `Tables of ${sizes} GB were filled in ${number((performance.now() - filledFromMs) / 1_000)} s. ` +
+      `${options.rate} calls begin each second.`,
   );
   await site.takeFaults();
 

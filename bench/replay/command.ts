@@ -64,7 +64,8 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
       const start = await parts[part](checkout, options);
       results.push({ part, build, ...start });
       say(
-        `${part}, ${build} build: ${number(start.ms)} ms and ${number(start.processorMs)} ms of processor time, for ${number(start.keys)} keys`,
+        `${part}, ${build} build: ${number(start.ms)} ms and ${number(start.processorMs)} ms of processor time, ` +
+          `for ${number(start.keys)} keys`,
       );
     }
   }

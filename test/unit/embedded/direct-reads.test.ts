@@ -2,11 +2,29 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { inspect } from 'node:util';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { callChannel } from '../../../client/connection/call-trace.ts';
+import { Router } from '../../../client/connection/routing.ts';
+import { Database } from '../../../client/database.ts';
+import { auditSettingsOf } from '../../../client/embedded/audit-option.ts';
+import { settingsOf } from '../../../client/options.ts';
+import { embeddedUrl } from '../../../client/wire/embedded.ts';
+import { realEnvironment } from '../../../client/wire/real-environment.ts';
 import { readDirectly } from '../../../node/commit/reads/direct-reads.ts';
+import { attach } from '../../../node/embedded/memory.ts';
 import { slotOf } from '../../../node/store/hash.ts';
 import { dataKeyText } from '../../../node/store/rows.ts';
 import { closeStore, openStore, partitionOf } from '../store/helpers.ts';
-import { newPath, opened } from './helpers.ts';
+import { newPath, opened, patient } from './helpers.ts';
+
+/** As `open(':memory:')`, which would load the node from a bundle without planted bugs. */
+async function inMemory(options = {}) {
+  const embedded = await attach({ location: ':memory:', create: true, ...patient, ...options });
+  const environment = { ...realEnvironment(), background: undefined, dial: () => embedded.dial() };
+  const db = new Database(
+    await Router.open({ ...settingsOf({ nodes: [embeddedUrl], ...patient }), embedded }, environment),
+  );
+  onTestFinished(() => db.close());
+  return db;
+}
 
 /** The first read of an event-loop iteration is within its time slice, however slow the machine. */
 async function inFreshTurn(action) {
@@ -25,7 +43,7 @@ const isDirect = (read) =>
 
 describe('a get in the holder', () => {
   it('needs no message, and returns a value of its own', async () => {
-    const db = await opened(':memory:');
+    const db = await inMemory();
     const { version } = await db.set('key', Uint8Array.of(1, 2));
     for (const read of [() => db.get('key'), () => db.entry('absent'), () => db.get('key', { timeoutMs: 9_000 })])
       expect(await isDirect(read)).toBe(true);
@@ -37,13 +55,13 @@ describe('a get in the holder', () => {
   });
 
   it('does not overtake a write that was not awaited', async () => {
-    const db = await opened(':memory:');
+    const db = await inMemory();
     await db.set('key', 1);
     expect(await isDirect(() => (void db.set('key', 2).catch(() => {}), db.get('key')))).toBe(false);
   });
 
   it('lets the event loop run', async () => {
-    const db = await opened(':memory:');
+    const db = await inMemory();
     let hasRun = false;
     setImmediate(() => (hasRun = true));
     for (let reads = 0; reads < 200_000 && !hasRun; reads++) await db.get('key');
@@ -51,7 +69,7 @@ describe('a get in the holder', () => {
   });
 
   it('returns no expired value', async () => {
-    const db = await opened(':memory:');
+    const db = await inMemory();
     await db.set('late', 1, { expireInMs: 600_000 });
     expect(await isDirect(() => db.get('late'))).toBe(false);
     await db.set('key', 1, { expireInMs: 1 });
@@ -71,12 +89,12 @@ describe('a get in the holder', () => {
   });
 
   it('sends a message if it is audited', async () => {
-    const db = await opened(newPath(), { audit: {} });
+    const db = await inMemory({ audit: auditSettingsOf(true) });
     expect(await isDirect(() => db.get('key'))).toBe(false);
   });
 
   it('sends a message if it is traced', async () => {
-    const db = await opened(':memory:');
+    const db = await inMemory();
     const subscribers = { start() {} };
     callChannel.subscribe(subscribers);
     onTestFinished(() => void callChannel.unsubscribe(subscribers));
