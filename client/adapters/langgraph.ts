@@ -28,6 +28,7 @@ import { databaseOf, type AdapterOptions, type DatabaseSource } from './items.ts
 import { checkAdapterOptions } from './options.ts';
 
 export interface CheckpointSaverOptions extends AdapterOptions {
+  /** The serializer of checkpoints. By default LangGraph's. */
   serde?: SerializerProtocol | undefined;
 }
 

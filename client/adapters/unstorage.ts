@@ -45,6 +45,7 @@ function missChecker({ base, ignoreBase }: DriverOptions): (isOutside: () => Pro
   };
 }
 
+/** Creates an unstorage driver on an open database. */
 export function driver(db: DatabaseSource, options: DriverOptions = {}): Driver<DriverOptions> {
   checkAdapterOptions('The unstorage driver', options, optionTypes);
   const root = options.base && options.ignoreBase !== true ? options.base.replace(/:?$/, ':') : '';

@@ -14,6 +14,7 @@ import { changeAccess, readAccess, recordOf, type AccessChange } from './access-
 
 export interface Role {
   readonly name: string;
+  /** Prefixes that the role may read. */
   readonly read: readonly Prefix[];
   /** Prefixes that the role may write. This does not include reading. */
   readonly write: readonly Prefix[];
@@ -36,14 +37,17 @@ export interface User {
 
 /** If neither `password` nor `certificate` is given, a token is created. */
 export interface NewUser {
+  /** The names of the user's roles. By default none. */
   readonly roles?: readonly string[] | undefined;
   /** At least 8 characters. */
   readonly password?: string | undefined;
+  /** Whether a certificate with the user's name may log in. */
   readonly certificate?: boolean | undefined;
 }
 
 /** Omitted fields are not changed. */
 export interface UserChange {
+  /** Replaces all roles of the user. */
   readonly roles?: readonly string[] | undefined;
   /** Null removes the password. */
   readonly password?: string | null | undefined;
@@ -71,6 +75,7 @@ export class Access {
     this.#router = router;
   }
 
+  /** Lists all roles with their permissions. */
   async roles(options?: OperationOptions): Promise<Role[]> {
     return recordOf(this.#router, await this.export(options)).roles.map(({ name, read, write, operate, admin }) => ({
       name,
@@ -105,6 +110,7 @@ export class Access {
     );
   }
 
+  /** Lists all users with their roles and token IDs. */
   async users(options?: OperationOptions): Promise<User[]> {
     const { users } = recordOf(this.#router, await this.export(options));
     return users.map(({ name, roles, password, tokens, certificatesSinceMs: since }) => ({
@@ -116,11 +122,13 @@ export class Access {
     }));
   }
 
+  /** Creates a user. The result has a token if the user has neither a password nor a certificate. */
   addUser(
     name: string,
     user?: NewUser & { password?: never; certificate?: false },
     options?: OperationOptions,
   ): Promise<NewToken>;
+  /** Creates a user. The result has a token if the user has neither a password nor a certificate. */
   addUser(name: string, user: NewUser, options?: OperationOptions): Promise<AccessChange & Partial<NewToken>>;
   async addUser(name: string, user: NewUser = {}, options?: OperationOptions): Promise<AccessChange> {
     const apply = this.#applying(user);
@@ -148,6 +156,7 @@ export class Access {
     return this.#edit(name, this.#applying(change), options);
   }
 
+  /** Removes a user, unless it is the last administrator. */
   removeUser(name: string, options?: OperationOptions): Promise<AccessChange> {
     return changeAccess(
       this.#router,
@@ -162,6 +171,7 @@ export class Access {
     return withToken(await this.#edit(name, (user) => ({ ...user, tokens: [...user.tokens, kept] }), options));
   }
 
+  /** Revokes one of the user's tokens by its ID. */
   revokeToken(name: string, id: string, options?: OperationOptions): Promise<AccessChange> {
     return this.#edit(
       name,

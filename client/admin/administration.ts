@@ -74,6 +74,8 @@ export abstract class Administration {
    *
    * Rejects also with `not-blocked`, which lists what each node knows; `invalid-argument` for a commit that no majority
    * voted for; `unavailable` if a replica group has no majority; and TransactionOutcomeUnknown.
+   *
+   * The command for this is `dtp resolve`.
    */
   settle(transaction: string, decision: 'commit' | 'abort', options?: OperationOptions): Promise<Settled> {
     return begin(() => new OperatorDecisionCall(this.#router, transaction, decision, options));
@@ -114,6 +116,7 @@ export abstract class Administration {
 
   /**
    * Starts a repair on all nodes that answer: each fetches newer rows from the others. Resolves when they have started.
+   * The command for this is `dtp verify --repair`, which also waits for the end.
    */
   heal(options?: OperationOptions): Promise<void> {
     return heal(this.#router, options);

@@ -12,6 +12,7 @@ import { regionRemarks } from './region-remarks.ts';
 export interface ChangePlan {
   /** The view that the plan is based on. The plan is valid until another change is proposed. */
   readonly view: FullView;
+  /** @internal */
   readonly proposal: Proposal;
   /** The cluster's members and placement after the change. */
   readonly shape: Shape;

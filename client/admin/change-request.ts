@@ -13,6 +13,7 @@ export type ChangeRequest =
   ShapeChangeRequest | { readonly replace: string; readonly url: string } | { readonly abort: true };
 
 export interface ShapeChangeRequest {
+  /** The nodes to add. */
   readonly join?: readonly JoiningNode[] | undefined;
   /** IDs of members that hand over their partitions and leave. */
   readonly drain?: readonly string[] | undefined;
@@ -31,6 +32,7 @@ export interface ShapeChangeRequest {
   readonly regions?: Readonly<Record<string, string | null>> | undefined;
   /** New machines by node ID; null removes the machine. Letter case is ignored. Needs feature level 5. */
   readonly machines?: Readonly<Record<string, string | null>> | undefined;
+  /** The rule that assigns partitions to nodes. */
   readonly placement?: PlacementKind | undefined;
 }
 

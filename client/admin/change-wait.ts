@@ -19,6 +19,7 @@ import {
 export interface WaitForChangeOptions {
   /** Also wait until these leaving members are no longer needed. */
   readonly gone?: readonly string[] | undefined;
+  /** Called with the progress of the change. */
   readonly onProgress?: ((progress: ChangeProgress) => void) | undefined;
   /** Cancels the wait, not the change. */
   readonly signal?: AbortSignal | undefined;

@@ -10,6 +10,7 @@ import { pollNode } from './poll-node.ts';
 export interface CompactOptions {
   /** Only this node, or these. Default: all nodes that answer. */
   readonly node?: string | readonly string[] | undefined;
+  /** Called with the rows that a node has copied, and their total. */
   readonly onProgress?: ((progress: NonNullable<CompactionStatus['progress']> & { node: string }) => void) | undefined;
   /** Ends the wait. A node that was already asked goes on. */
   readonly signal?: AbortSignal | undefined;

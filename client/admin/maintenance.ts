@@ -13,10 +13,13 @@ import { bestInformedFirst, statusOfMembers, type NodeStatus } from './status.ts
 import { retryRequest, type RequestAttempt } from './retry-request.ts';
 
 export interface MaintenanceRequest {
+  /** Selects nodes by ID. */
   readonly nodes?: readonly string[] | undefined;
   /** Stand for their current members. Write `eu/a` if several regions have a zone `a`. */
   readonly zones?: readonly string[] | undefined;
+  /** Selects all nodes of these machines. */
   readonly machines?: readonly string[] | undefined;
+  /** Selects all nodes of these regions. */
   readonly regions?: readonly string[] | undefined;
   /** Replaces an earlier window. At most 30 days; 0 ends the maintenance. */
   readonly forMs: number;

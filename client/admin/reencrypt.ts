@@ -12,6 +12,7 @@ import { pollNode } from './poll-node.ts';
 export interface ReencryptOptions {
   /** Only this node. Default: all nodes, one after the other. */
   readonly node?: string | undefined;
+  /** Called with the progress of the current node. */
   readonly onProgress?: ((progress: ReencryptionStatus & { readonly node: string }) => void) | undefined;
   /** Ends the wait. A node that was already asked goes on. */
   readonly signal?: AbortSignal | undefined;

@@ -37,9 +37,13 @@ export interface AuditEntriesOptions extends OperationOptions {
   readonly since?: Date | undefined;
   /** Exclusive. */
   readonly until?: Date | undefined;
+  /** Only entries of this node. */
   readonly node?: string | undefined;
+  /** Only entries of this user. */
   readonly user?: string | undefined;
+  /** Only entries with this action. */
   readonly action?: string | undefined;
+  /** Only entries with this outcome. */
   readonly outcome?: AuditOutcome | undefined;
   /** Only entries that name a key under this prefix. */
   readonly prefix?: Prefix | string | undefined;

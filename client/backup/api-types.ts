@@ -12,6 +12,7 @@ export interface S3Credentials {
 export interface S3Options {
   /** The URL of a store other than Amazon S3. */
   endpoint?: string | undefined;
+  /** By default AWS_REGION, AWS_DEFAULT_REGION or `us-east-1`. */
   region?: string | undefined;
   /** A function is called again after a minute, and when the store rejects its result. */
   credentials?: S3Credentials | (() => S3Credentials | Promise<S3Credentials>) | undefined;
@@ -24,12 +25,15 @@ export interface S3Options {
 }
 
 export interface BackupStoreOptions {
+  /** The settings for an `s3://` location. */
   s3?: S3Options | undefined;
   /** By default the key that was passed to `open`, or else that of DTP_ENCRYPTION_KEY_FILE or DTP_ENCRYPTION_KEY. */
   encryption?: EncryptionOptions | undefined;
   /** How long each step is retried; by default 60,000. The whole call has no limit. */
   timeoutMs?: number | undefined;
+  /** Cancels the call. */
   signal?: AbortSignal | undefined;
+  /** Called with the progress of the current step. */
   onProgress?: ((work: Work) => void) | undefined;
   /** Receives notices that are not errors, such as why a backup is a full one. */
   onNote?: ((note: string) => void) | undefined;
@@ -55,6 +59,7 @@ export interface BackupScheduleOptions extends Omit<BackupOptions, 'since' | 'at
   everyMs: number;
   /** Also stores every change within a second, so that any moment can be restored. */
   continuous?: boolean | undefined;
+  /** Called after each completed backup. */
   onBackup?: ((backup: BackupInfo) => void) | undefined;
   /** Receives every failure; by default they are warnings. The schedule tries again within 30 s. */
   onError?: ((error: Error) => void) | undefined;
@@ -123,7 +128,8 @@ export interface BackupInfo {
 }
 
 export interface RestoreResult extends Pick<BackupInfo, 'backup' | 'cluster' | 'instant' | 'time' | 'keys'> {
-  /** The keys that this call wrote, and those that it skipped because they have expired. */
+  /** The keys that this call wrote. */
   readonly written: number;
+  /** The keys that it skipped because they have expired. */
   readonly expired: number;
 }

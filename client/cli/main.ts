@@ -9,6 +9,7 @@ import { DtpError } from '../wire/errors.ts';
 import { loadCommands } from './commands.ts';
 import { endingOf, exitCodes, InputError } from './exit-codes.ts';
 import type { Ending } from './exit-codes.ts';
+import { organizeHelp } from './help.ts';
 import { guardOutput } from './output/output.ts';
 import { processTerminal } from './output/terminal.ts';
 import { TypedJsonError } from './data/typed-json.ts';
@@ -77,6 +78,7 @@ const program = new Command('dtp')
   .description('A transactional key-value store: run a cluster, read and write keys, and inspect its state.')
   .version(version(), '--version')
   .helpOption('-h, --help', 'show help')
+  .commandsGroup('Help:')
   .helpCommand('help [command]', 'show help for a command')
   .showHelpAfterError(asJson ? false : '(dtp --help lists the commands)')
   .configureOutput({ outputError: tellUsage })
@@ -84,6 +86,7 @@ const program = new Command('dtp')
 
 async function main(): Promise<void> {
   for (const register of await loadCommands(process.argv.slice(2))) register(program, terminal, finish);
+  organizeHelp(program, { asJson });
   try {
     await program.parseAsync();
   } catch (error) {

@@ -8,7 +8,9 @@ import { stripFileArtifacts } from '../wire/auth/secret-text.ts';
 export interface LoginOptions {
   /** A token as printed by `dtp user add`. It identifies the user. */
   token?: string | undefined;
+  /** The user to log in as, with `password`. */
   user?: string | undefined;
+  /** The password of `user`. */
   password?: string | undefined;
 }
 

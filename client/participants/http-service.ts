@@ -79,6 +79,7 @@ export function refusalOf(error: unknown): Answer {
   return { status: 409, body: { state: 'refused', message: error.message, details: error.details } };
 }
 
+/** Implements the service's side of the `http` participant with handlers for try, confirm and cancel. */
 export function tccService<Tx, Payload = unknown, Result = unknown>(
   store: ReservationStore<Tx>,
   handlers: TccHandlers<Tx, Payload, Result>,

@@ -46,6 +46,7 @@ const callerName = (local: string): string => `dtp_${local.slice(27)}_${local.sl
 /** Makes the caller run its function again. */
 const conflict = (message: string): Answer => ({ status: 409, body: { state: 'conflict', message } });
 
+/** Implements a service whose ordinary SQL joins its caller's transaction. */
 export function xaService<Sql, Payload = unknown, Result = unknown>(
   participant: Participant<Sql>,
   handler: XaHandler<Sql, Payload, Result>,

@@ -39,6 +39,8 @@ const unauthorized = 13;
 const pollMs = 50;
 
 /**
+ * Creates a participant for `tx.join` from the client of a replica set. Its commit decides the transaction.
+ *
  * @example
  * const shop = mongodb(client, { name: 'shop' });
  * await db.transaction(async (tx) => {

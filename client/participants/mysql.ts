@@ -23,6 +23,8 @@ import { SqlParticipant, sqlSettingsOf, type SqlOptions, type SqlSettings } from
 export type { JoinedMysql, SqlOptions };
 
 /**
+ * Creates a participant for `tx.join` from a pool of `mysql2`.
+ *
  * @example
  * const stock = mysql(createPool({ database: 'shop' }), { name: 'stock' });
  * await db.transaction(async (tx) => {

@@ -20,7 +20,11 @@ interface KnexParts {
   transaction(container: unknown, config: object): Promise<KnexParts>;
 }
 
-/** @example const trx = await knexOn(await tx.join(billing), knex); */
+/**
+ * Resolves to a Knex transaction on a joined connection.
+ *
+ * @example const trx = await knexOn(await tx.join(billing), knex);
+ */
 export async function knexOn<Trx>(sql: JoinedSql, knex: { transactionProvider(): () => Promise<Trx> }): Promise<Trx> {
   const parts = knex as unknown as KnexParts;
   const client = parts?.client;

@@ -33,7 +33,11 @@ interface SequelizeParts {
   getDialect(): string;
 }
 
-/** @example const transaction = await sequelizeOn(await tx.join(billing), sequelize); */
+/**
+ * Resolves to a Sequelize transaction on a joined connection.
+ *
+ * @example const transaction = await sequelizeOn(await tx.join(billing), sequelize);
+ */
 export async function sequelizeOn<Transaction>(
   sql: JoinedSql,
   sequelize: { transaction(): Promise<Transaction> },

@@ -32,7 +32,11 @@ interface TypeormParts {
 /** TypeORM names savepoints by their depth, so the runners of one connection must share it, or roll back to each other's. */
 const typeormDepths = new WeakMap<JoinedSql, number>();
 
-/** @example const manager = await typeormOn(await tx.join(billing), dataSource); */
+/**
+ * Resolves to a TypeORM entity manager on a joined connection.
+ *
+ * @example const manager = await typeormOn(await tx.join(billing), dataSource);
+ */
 export async function typeormOn<Manager>(
   sql: JoinedSql,
   dataSource: { createQueryRunner(): { manager: Manager } },

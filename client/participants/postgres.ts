@@ -22,6 +22,8 @@ export interface PostgresOptions extends SqlOptions {
 }
 
 /**
+ * Creates a participant for `tx.join` from a pool of `pg`.
+ *
  * @example
  * const billing = postgres(new pg.Pool().on('error', console.error), { name: 'billing' });
  * await db.transaction(async (tx) => {

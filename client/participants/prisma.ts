@@ -29,6 +29,8 @@ const timeouts = { maxWait: limits.deadlineMsMax, timeout: 2 * limits.deadlineMs
 const usage = '(config) => new PrismaClient({ adapter: new PrismaPg(config) })';
 
 /**
+ * Wraps a PostgreSQL participant, so that `tx.join` resolves to a Prisma transaction client.
+ *
  * @example
  * const billing = prisma(postgres(pool, { name: 'billing' }), (config) => new PrismaClient({ adapter: new PrismaPg(config) }));
  * await db.transaction(async (tx) => (await tx.join(billing)).invoice.create({ data: { id: 17 } }));

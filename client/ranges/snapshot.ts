@@ -52,16 +52,20 @@ export class Snapshot {
     this.#hold = new HistoryHold(router, page);
   }
 
+  /** The key's value at the snapshot's timestamp, or `undefined` if it was absent. */
   get<Value>(key: TypedKey<Value, unknown>, options?: OperationOptions): Promise<Value | undefined>;
+  /** The key's value at the snapshot's timestamp, or `undefined` if it was absent. */
   get<T = unknown>(key: Key, options?: OperationOptions): Promise<T>;
   async get(key: Key, options?: OperationOptions): Promise<unknown> {
     return (await this.entry(key, options))?.value;
   }
 
+  /** The values of several keys at the snapshot's timestamp, in the order of the keys. */
   getMany<const K extends readonly TypedKey<unknown, unknown>[]>(
     keys: K,
     options?: OperationOptions,
   ): Promise<ValuesOf<K>>;
+  /** The values of several keys at the snapshot's timestamp, in the order of the keys. */
   getMany<T = unknown>(keys: readonly Key[], options?: OperationOptions): Promise<T[]>;
   async getMany(keys: readonly Key[], options: OperationOptions = {}): Promise<unknown[]> {
     if (!Array.isArray(keys)) throw invalid('keys', 'an array', keys);
@@ -74,7 +78,9 @@ export class Snapshot {
     return wanted.map(({ key, encoded }) => decodeOf(key, found.get(encoded)?.value ?? null));
   }
 
+  /** The key's value and version at the snapshot's timestamp, or `undefined` if it was absent. */
   entry<Value>(key: TypedKey<Value, unknown>, options?: OperationOptions): Promise<VersionedValue<Value> | undefined>;
+  /** The key's value and version at the snapshot's timestamp, or `undefined` if it was absent. */
   entry<T = unknown>(key: Key, options?: OperationOptions): Promise<VersionedValue<T> | undefined>;
   async entry(key: Key, options: OperationOptions = {}): Promise<VersionedValue<unknown> | undefined> {
     checkOperationOptions(options);
@@ -82,24 +88,30 @@ export class Snapshot {
     return entryOf(key, version, value);
   }
 
+  /** Whether the key existed at the snapshot's timestamp. */
   async has(key: Key, options?: OperationOptions): Promise<boolean> {
     return hasKey(this.#router, key, this.#momentFor(options), options);
   }
 
+  /** The rows of a range at the snapshot's timestamp. */
   list<Shape extends Parts>(
     selector: TypedSelector<unknown, Shape>,
     options: Timeless<ListOptions> & { keysOnly: true },
   ): Listing<Row<undefined, Shape>>;
+  /** The rows of a range at the snapshot's timestamp. */
   list(selector: Selector, options: Timeless<ListOptions> & { keysOnly: true }): Listing<Row<undefined>>;
+  /** The rows of a range at the snapshot's timestamp. */
   list<Value, Shape extends Parts = Parts>(
     selector: TypedSelector<Value, Shape>,
     options?: Timeless<ListOptions>,
   ): Listing<Row<Value, TypedKey<Value, Value, Shape>>>;
+  /** The rows of a range at the snapshot's timestamp. */
   list<T = unknown>(selector: Selector, options?: Timeless<ListOptions>): Listing<Row<T>>;
   list(selector: Selector, options?: Timeless<ListOptions>): Listing {
     return new Listing(this.#router, selector, options, this.#momentFor(options));
   }
 
+  /** The number of rows that `list` would yield. */
   async count(selector: Selector, options?: Timeless<CountOptions>): Promise<number> {
     return count(this.#router, selector, options, this.#momentFor(options));
   }

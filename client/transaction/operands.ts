@@ -10,7 +10,9 @@ import type { Operation } from './footprint.ts';
 
 /** Inclusive limits for the result of `add`, of the same kind as what is added. */
 export interface Bounds<N extends number | bigint> {
+  /** The lowest allowed result. By default there is no limit. */
   min?: N | undefined;
+  /** The highest allowed result. By default there is no limit. */
   max?: N | undefined;
 }
 

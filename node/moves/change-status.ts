@@ -6,7 +6,7 @@ import {
   groupsIn,
   movesTo,
   shapeOf,
-  type Change,
+  type MembershipChange,
   type FullView,
 } from '../../client/wire/placement/full-view.ts';
 import type { View } from '../../client/wire/placement/view.ts';
@@ -60,7 +60,7 @@ export function changeStatusOf({
 /** A client that follows a change polls up to twice a second. */
 const leftByView = new WeakMap<FullView, number>();
 
-function movesLeft({ to }: Change, view: FullView): number {
+function movesLeft({ to }: MembershipChange, view: FullView): number {
   const left = leftByView.get(view) ?? movesTo(to, view);
   leftByView.set(view, left);
   return left;

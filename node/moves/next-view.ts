@@ -14,7 +14,7 @@ import {
   mustMakeRoom,
   isServing,
   listOf,
-  type Change,
+  type MembershipChange,
   type FullMember,
   type FullView,
   type Move,
@@ -102,7 +102,7 @@ function withSettled(view: FullView, reports: Reports): FullView {
 
 function withSwitches(
   view: FullView,
-  change: Change,
+  change: MembershipChange,
   reports: Reports,
   slice: number,
   { isUp, links }: { readonly isUp: (id: string) => boolean; readonly links: Links },

@@ -49,7 +49,8 @@ function restoreFault(error: unknown, point: string, directory: string): readonl
     const there = kept.length === 0 ? `there are none in ${directory}` : `in ${directory} there are ${kept.join(', ')}`;
     return [
       'usage',
-      `${point}: there is no recovery point (a directory that contains point.json and data.mdb); ${there}`,
+      `${point}: there is no recovery point (a directory that contains point.json and data.mdb); ${there}. ` +
+        'To restore a backup, use dtp restore-cluster',
     ];
   }
   return startFault(error, '', error instanceof StoreError ? point : directory);

@@ -325,7 +325,8 @@ describe('dtp get, set, delete and status', () => {
   it('show every node', async () => {
     const forPeople = await cluster.dtp('status');
     expect(forPeople).toMatchObject({ code: 0, stderr: '' });
-    const [head = '', ...rows] = forPeople.stdout.trimEnd().split('\n');
+    const [verdict, , head = '', ...rows] = forPeople.stdout.trimEnd().split('\n');
+    expect(verdict).toMatch(/^(OK|WARNING): /);
     expect(head).toMatch(/^node +address +state +life +/);
     expect(rows.slice(0, 3).map((row) => row.split(/ +/).slice(0, 4))).toEqual(cluster.nodes.map(({ id, url }) => [id, url, 'up', expect.stringMatching(/^\d+$/)]));
 

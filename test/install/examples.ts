@@ -24,9 +24,9 @@ export function documents(): string[] {
   ];
 }
 
-/** The blocks that are marked as TypeScript or JavaScript. */
+/** The blocks that are marked as TypeScript or JavaScript, except the generated signatures. */
 export function examplesIn(document: string, text: string): Example[] {
-  return [...text.matchAll(/^```(?:ts|typescript|mts|js|javascript|mjs)\b.*\n([^]*?)^```/gm)].map(
+  return [...text.matchAll(/^```(?:ts|typescript|mts|js|javascript|mjs)\b(?! signature).*\n([^]*?)^```/gm)].map(
     ({ 0: block, 1: code = '', index }) => {
       const before = text.slice(0, index + block.indexOf('\n') + 1);
       return { document, line: before.split('\n').length, code };

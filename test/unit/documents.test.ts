@@ -32,12 +32,15 @@ function anchorsOf(page: string): Set<string> {
   );
 }
 
+const anchors = new Map(pages.map((page) => [page, anchorsOf(page)]));
+
 function brokenLinks(page: string): string[] {
   const links = [...prose(read(page)).matchAll(/\]\((?!https?:)([^)\s]+)\)/g)].map(([, link = '']) => link);
   return links.filter((link) => {
     const [file = '', anchor] = link.split('#');
     const target = file === '' ? page : path.posix.join(path.posix.dirname(page), file);
-    return !existsSync(path.join(root, target)) || (anchor !== undefined && !anchorsOf(target).has(anchor));
+    if (!existsSync(path.join(root, target))) return true;
+    return anchor !== undefined && !(anchors.get(target) ?? anchorsOf(target)).has(anchor);
   });
 }
 
@@ -150,12 +153,11 @@ describe('docs/monitoring.md', () => {
   });
 });
 
-describe('docs/api.md', () => {
+describe('docs/api-types.md', () => {
   it('has the options of connect with their defaults', () => {
     const settings: object = settingsOf({ nodes: ['ws://127.0.0.1:7101'] });
-    const numbers = rowsOf('docs/api.md', /^`\w+`$/).filter(
-      ([name = '', value = '']) => Object.hasOwn(settings, name) && /^\d/.test(value),
-    );
+    const [section] = /^### `ConnectOptions`[^]*?^###/m.exec(read('docs/api-types.md'));
+    const numbers = [...section.matchAll(/^\| `(\w+)\?`.* By default (\d[^.]*)\./gm)].map((row) => row.slice(1));
     expect(numbers.map(([name]) => name)).toEqual(['connectTimeoutMs', 'timeoutMs', 'maxAttempts', 'cacheBytes']);
     for (const [name = '', value = ''] of numbers) expect(settings).toHaveProperty(name, numberOf(value));
   });

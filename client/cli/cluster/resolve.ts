@@ -16,7 +16,7 @@ interface ResolveOptions extends ConnectionOptions {
 const help = `
 With the 2pc and o2pc protocols, a transaction is blocked and holds its locks while its coordinator is down. dtp status
 lists blocked transactions. If you can, restart the coordinator: it resolves them within a second. Decide manually only
-if the coordinator will never come back.
+if the coordinator will never come back. In a program, call db.settle.
 
 Examples:
   dtp resolve n1:3:1042 --abort

@@ -14,6 +14,7 @@ import { describeKey } from '../output/key-meaning.ts';
 import { columnsHelp, describeStatus } from '../output/status-text.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { describeTuning } from '../output/tuning-text.ts';
+import { describeVerdict } from '../output/verdict.ts';
 
 type Options = ConnectionOptions & { readonly tuning?: boolean };
 
@@ -24,7 +25,7 @@ export function registerStatus(program: Command, terminal: Terminal, finish: (co
   const command = program
     .command('status')
     .summary('show the state of all nodes')
-    .description('Show each node: its share of the data, its transactions in progress, and its replication lag. Then list the cluster’s problems. Exits with 1 if a node does not answer.')
+    .description('Give a verdict: OK, WARNING or CRITICAL. Show each node: its share of the data, its transactions in progress, and its replication lag. Then list the cluster’s problems. Exits with 1 if a node does not answer.')
     .option('--tuning', 'show the values that the nodes adapt by themselves instead')
     .addHelpText('after', columnsHelp);
   withConnectionOptions(command).action(async (options: Options) => finish(await status(options, terminal)));
@@ -41,6 +42,6 @@ async function status(options: Options, terminal: Terminal): Promise<number> {
   const healing = { failuresTolerated: failuresTolerated(nodes, groups), ...survivalIn(nodes, groups), ...healingIn(nodes) };
   const answering = nodes.filter((node) => node.reachable);
   if (options.json === true) terminal.out(JSON.stringify({ nodes, survey, problems: diagnose(state), ...healing, conflicts: conflictsIn(nodes, describeKey) }));
-  else for (const line of options.tuning === true ? describeTuning(nodes, terminal) : describeStatus(nodes, terminal, state)) terminal.out(line);
+  else for (const line of options.tuning === true ? describeTuning(nodes, terminal) : [describeVerdict(state, terminal), '', ...describeStatus(nodes, terminal, state)]) terminal.out(line);
   return answering.length === nodes.length ? exitCodes.done : exitCodes.absent;
 }

@@ -18,6 +18,7 @@ interface VerifyCommandOptions extends ConnectionOptions {
 const help = `
 Every node reads and checks all of its data. The replicas are then compared, key by key where they differ. The cluster
 stays available. Writes in progress are not reported: a difference counts only if it is still there a second later.
+In a program, call db.verify, and db.heal to start the repair of --repair.
 
 Columns:
   missing, older   keys that are absent or outdated on this node; anti-entropy repairs them

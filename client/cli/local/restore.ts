@@ -11,7 +11,7 @@ import type { Terminal } from '../output/terminal.ts';
 interface RestoreOptions {
   readonly node?: string;
   readonly data?: string;
-  readonly from: string;
+  readonly from?: string;
   readonly config?: string;
   readonly dataDirectory?: string;
   readonly join?: readonly string[];
@@ -36,14 +36,19 @@ Exit codes:
   73  the node is running or was removed, a group would lose its majority, or the recovery point is of another node or cluster
   74  the disk fails, or the recovery point is damaged; or restored, but the result could not be printed`;
 
+const misplaced = (source: string): string =>
+  `dtp restore takes no argument: it restores one node from the recovery point in --from. To restore a backup, run: dtp restore-cluster ${source}`;
+
 export function registerRestore(program: Command, terminal: Terminal, finish: (code: number) => void): void {
   program
     .command('restore')
-    .summary('restore a node’s data from a recovery point')
+    .alias('restore-node')
+    .summary('restore one node from a recovery point (or: restore-node)')
     .description('Replace a node’s data with a recovery point. Run this command on the node’s machine.')
     .option('--node <id>', 'the node; it must not run (required, except with --data)')
     .addOption(embeddedOption('an embedded database; no process may have it open', 'node'))
-    .requiredOption('--from <point>', 'the recovery point: its name, or its directory')
+    .option('--from <point>', 'the recovery point: its name, or its directory (required)')
+    .allowExcessArguments()
     .option('--config <file>', `the cluster’s configuration (${configDefault})`)
     .option('--data-directory <directory>', 'the nodes’ data directory (overrides the configuration)')
     .option('--join <urls>', 'a running member, if neither a configuration nor the node’s directory lists one', addressesIn)
@@ -51,6 +56,8 @@ export function registerRestore(program: Command, terminal: Terminal, finish: (c
     .option('--json', 'print the result as JSON')
     .addHelpText('after', help)
     .action(async ({ node, from, join, acceptLoss = false, json, ...where }: RestoreOptions, command: Command) => {
+      if (command.args.length > 0) command.error(`error: ${misplaced(command.args.join(' '))}`);
+      if (from === undefined) command.error("error: required option '--from <point>' not specified");
       const chosen = chosenNode({ ...where, id: node }, () => command.error("error: required option '--node <id>' not specified"));
       const options = { ...chosen, join, json, restore: { from, acceptLoss } };
       finish(shellCode(await withProgress(terminal, { json }, (show) => {

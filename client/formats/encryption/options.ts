@@ -11,6 +11,7 @@ export type KeySource =
   | { readonly value: string | Uint8Array };
 
 export interface EncryptionOptions {
+  /** The current master key. */
   readonly key: KeySource;
   /** Earlier master keys, for data that is not yet protected by `key`. */
   readonly former?: KeySource | readonly KeySource[] | undefined;

@@ -9,6 +9,7 @@ import { limitOf } from '../queue/queue.ts';
 export interface ResultOptions {
   /** Ends the wait, but not the work. By default there is no limit. */
   timeoutMs?: number | undefined;
+  /** Cancels the wait, but not the work. */
   signal?: AbortSignal | undefined;
 }
 

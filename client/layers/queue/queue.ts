@@ -16,6 +16,7 @@ export interface QueueName {
 
 /** `Message` is what a handler receives, and `Input` is what `enqueue` accepts. */
 export interface Queue<Message = unknown, Input = Message> extends QueueName {
+  /** @internal */
   readonly validator: Validator | undefined;
   readonly [carried]?: { readonly message: Message; readonly input: Input };
 }

@@ -60,8 +60,11 @@ export interface RunStep {
 }
 
 export interface RunDetails extends RunSummary, Partial<Termination> {
+  /** Null while the run is unfinished. */
   readonly endedAt: Date | null;
+  /** How often the run has called `wf.restart`. */
   readonly restarts: number;
+  /** The run that started this one with `wf.call`. */
   readonly parent: RunName | null;
   readonly unreadSignals: number;
   readonly input: unknown;
@@ -73,7 +76,9 @@ export interface RunDetails extends RunSummary, Partial<Termination> {
 export interface WorkflowCheck {
   /** The number of unfinished runs. */
   readonly runs: number;
+  /** The versions of the unfinished runs. */
   readonly versions: readonly number[];
+  /** The runs that the checked code could not continue. */
   readonly stuck: readonly { readonly id: string; readonly version: number; readonly error: string }[];
 }
 

@@ -23,6 +23,7 @@ export interface WorkflowOutline<Input = unknown, Result = unknown, Signals = un
   readonly name: string;
   readonly version: number;
   readonly keepResultMs?: number;
+  /** @internal */
   readonly schemas: { readonly input?: Validator; readonly signals?: ReadonlyMap<string, Validator> };
   readonly [carried]?: { readonly input: Input; readonly result: Result; readonly signals: Signals };
 }

@@ -47,6 +47,7 @@ export interface ChildOptions<Result> {
 }
 
 export interface ReceiveOptions {
+  /** The wait resolves to `undefined` after this long. By default there is no limit. */
   timeoutMs?: number | undefined;
 }
 
@@ -57,6 +58,7 @@ type Either<T, Declared> = [T] extends [never] ? Declared : T;
 
 /** The function must await only these calls, and take time, randomness and data from steps. */
 export interface WorkflowContext<Signals = AnySignals, Input = unknown> {
+  /** The run's id. */
   readonly id: string;
   /** The version of the definition that started the run. */
   readonly version: number;
@@ -132,6 +134,7 @@ export interface Workflow<Input = unknown, Result = unknown, Signals = unknown> 
   Result,
   Signals
 > {
+  /** @internal */
   readonly fn: (wf: never, input: never) => unknown;
   readonly keepResultMs: number;
   readonly cancellation?: 'lasting' | 'once';

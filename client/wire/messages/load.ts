@@ -1,5 +1,6 @@
 /** What a node reports about its load, in the fields `load` and `table` of its status. */
 
+/** The resource that limits an overloaded node. */
 export interface Bottleneck {
   readonly resource: 'processor' | 'disk' | 'link';
   readonly node: string;

@@ -1,4 +1,4 @@
-/** A value that a node adapts by itself, as reported in its status. cli/output/tuning-text.ts describes each. */
+/** A value that a node adapts by itself, as reported in its status. `dtp status --tuning` describes each. */
 export interface TunedValue {
   readonly name: 'failure-detection' | 'vote-wait' | 'batch-size' | 'round-wait' | 'send-window' | 'repair-rate';
   readonly value: number;

@@ -57,7 +57,7 @@ export interface Move {
   readonly isSettled: boolean;
 }
 
-export interface Change {
+export interface MembershipChange {
   /** The shape to return to on an abort. */
   readonly from: Shape;
   readonly to: Goal;
@@ -72,19 +72,21 @@ export interface Change {
 /** The replication factor, weights, zones, regions and placement are the goal's; `replicas` is the current placement. */
 export interface FullView extends View {
   readonly members: readonly FullMember[];
+  /** The replicas of each partition. */
   readonly replicas: Replicas;
+  /** The rule that assigns partitions to members. */
   readonly placement: PlacementKind;
   /** The epoch of the last view that an operator has proposed. */
   readonly proposedAt: number;
   /** Null once every partition is at its target and all moves are settled. */
-  readonly change: Change | null;
-  /** The placement of `shapeOf(view)` that returns when no member is out (stand-ins.ts). */
+  readonly change: MembershipChange | null;
+  /** The placement of `shapeOf(view)` that returns when no member is out (stand-ins.ts). @internal */
   readonly home?: Replicas;
-  /** The partitions of which a majority chooses the next view. Absent while the view's key alone does. */
+  /** The partitions of which a majority chooses the next view. Absent while the view's key alone does. @internal */
   readonly deciders?: readonly number[];
-  /** The oldest epoch whose groups may still have an undecided transaction, or be queried about one. */
+  /** The oldest epoch whose groups may still have an undecided transaction, or be queried about one. @internal */
   readonly needed: number;
-  /** All moves since epoch `needed`, oldest first. */
+  /** All moves since epoch `needed`, oldest first. @internal */
   readonly moves: readonly Move[];
   /** Former members, whose ids are never used again. */
   readonly gone: readonly { readonly id: string; readonly epoch: number }[];

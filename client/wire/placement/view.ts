@@ -13,7 +13,7 @@ export interface View {
   readonly replicas?: Replicas;
   /** By which rule that list was made; `chain` unless told. */
   readonly placement?: PlacementKind;
-  /** Only in greetings: the node is new, and the list is what it proposes should the cluster be new too. */
+  /** Only in greetings: the node is new, and the list is what it proposes should the cluster be new too. @internal */
   readonly isProposed?: true;
 }
 

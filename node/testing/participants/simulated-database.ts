@@ -14,6 +14,7 @@ export interface SimulatedParticipantOptions {
   name?: string | undefined;
   /** The size of this client's pool. By default 10. */
   connections?: number | undefined;
+  /** The longest wait for a lock, after which the transaction runs again. By default 2,000. */
   lockTimeoutMs?: number | undefined;
   /** With false, its commit decides the transaction. */
   prepare?: boolean | undefined;

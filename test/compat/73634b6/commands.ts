@@ -101,7 +101,11 @@ const columns = [
 const hasColumns = columns.map((name) => `(?=[^]*\\b${name}\\b)`).join('');
 
 const looks: Command[] = [
-  { words: ['status'], code: 0, text: new RegExp(`^${hasColumns}node +address +state .*\\nn1 +ws:\\S+ +up +\\d+ `) },
+  {
+    words: ['status'],
+    code: 0,
+    text: new RegExp(`^${hasColumns}[A-Z]+: .*\\n\\nnode +address +state .*\\nn1 +ws:\\S+ +up +\\d+ `),
+  },
   { words: ['verify', '--json', '--repair'], code: 0, json: [verified] },
   { words: ['verify', '--dry-run', '--partitions'], code: 0, text: /^All replicas are identical/m },
   { words: ['explain', '--last'], code: 0, text: /n\d:\d+:\d+/ },

@@ -114,6 +114,7 @@ export class Queues {
       yield deadLetterOf(value);
   }
 
+  /** Reads one dead letter by its id. */
   async deadLetter(queue: QueueName | string, id: string, options?: OperationOptions): Promise<DeadLetter | undefined> {
     const envelope = await this.#db.get<Envelope | undefined>(keysOf(queue).dead(checkJobId(id)), options);
     return envelope && deadLetterOf(envelope);
@@ -134,6 +135,7 @@ export class Queues {
     return this.#change(keysOf(queue), { paused: true }, options);
   }
 
+  /** Lets the workers of a paused queue start jobs again. */
   async resume(queue: QueueName | string, options?: TransactionOptions): Promise<void> {
     return this.#change(keysOf(queue), { paused: false }, options);
   }

@@ -41,6 +41,7 @@ export interface JobInfo extends DeadLetter {
 export interface JobsOptions extends OperationOptions {
   /** By default all: running, waiting, delayed and dead jobs, in this order. */
   state?: JobState | undefined;
+  /** The most jobs to yield. By default all. */
   limit?: number | undefined;
 }
 

@@ -21,6 +21,7 @@ export interface QueueStatus {
   readonly delayed: number;
   /** Messages that workers have claimed. */
   readonly running: number;
+  /** The number of dead letters. */
   readonly deadLetters: number;
   /** Delayed messages that the workers' schema does not accept. They wait for a worker that accepts them. */
   readonly stuck: number;
@@ -32,12 +33,15 @@ export interface QueueStatus {
   readonly workers: number;
   /** Those of them that run 0.3.0. */
   readonly oldWorkers: number;
+  /** Whether `db.queues.pause` has stopped the start of jobs. */
   readonly paused: boolean;
+  /** The limit that `db.queues.limit` has set. */
   readonly limit: QueueLimit | null;
   /** The message that the relay keeps failing to publish. */
   readonly blockedBy: Blockage | null;
   /** A sentence for each control that some consumers of this queue do not obey. */
   readonly warnings: readonly string[];
+  /** The recurring jobs, each with its next occurrence. */
   readonly schedules: readonly {
     name: string;
     cron: string;

@@ -18,9 +18,11 @@ export interface Schedule<Input = unknown> {
   cron: string;
   /** An IANA name such as `Europe/Berlin`. By default UTC. */
   timeZone?: string | undefined;
+  /** The message of every occurrence. */
   message: Input;
   /** For occurrences that are more than a minute late: one job for all of them (the default), a job for each, or none. */
   missed?: (typeof missedPolicies)[number] | undefined;
+  /** The priority of the jobs, from -10 to 10. By default 0. */
   priority?: number | undefined;
   /** For an occurrence while an earlier job is unfinished: run beside it (the default), leave it out, or run after it. */
   overlap?: (typeof overlapPolicies)[number] | undefined;

@@ -26,7 +26,7 @@ export interface RelayedMessage<Message = unknown> {
   /** Unique to this message, and the same in every delivery. Drop repetitions by it. A relay always sets it. */
   readonly deduplicationId?: string;
   /** Present if the producer was traced. Pass the fields to the broker as headers. */
-  readonly traceContext?: Envelope['trace'];
+  readonly traceContext?: Readonly<Record<string, string>> | undefined;
   readonly message: Message;
   /** The ordering key as text. */
   readonly orderBy: string | undefined;
@@ -47,6 +47,7 @@ export interface RelayOptions {
   leaseMs?: number | undefined;
   /** A call of `publish` is repeated if it takes longer. By default 30,000. */
   timeoutMs?: number | undefined;
+  /** Receives the failures of `publish` and of the relay's own calls. By default they become warnings. */
   onError?: ErrorListener | undefined;
 }
 

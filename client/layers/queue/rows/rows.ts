@@ -128,6 +128,7 @@ export interface Chain {
 export interface QueueLimit {
   /** At most this many attempts start within any `perMs`. */
   readonly jobs?: number | undefined;
+  /** The interval to which `jobs` applies. */
   readonly perMs?: number | undefined;
   /** At most this many jobs run at once. */
   readonly running?: number | undefined;
