@@ -184,7 +184,7 @@ function* nodeItems(state: ClusterState): Generator<ClusterProblem> {
       title: `${idsOf(resyncing)} ${resyncing.length === 1 ? 'is' : 'are'} resyncing`,
       meaning: `${effectOnCallers(state)} Do not stop another node until it is done.`,
       details: [...resyncing.flatMap(describeOutOfSync), ...advice],
-      commands: [run('Follow the doubtful column', 'status')],
+      commands: [run('Follow the column "out of sync"', 'status')],
       manual: 'runbook.md#a-node-is-out-of-sync',
     };
   }

@@ -45,7 +45,7 @@ export function describeOutOfSync(node: NodeStatus): string[] {
   const since = dig(node, ['doubtful', 'since']);
   const sinceText = typeof since === 'number' ? ` since ${formatDate(new Date(since), { milliseconds: false })}` : '';
   return [
-    `${node.id} is out of sync (doubtful) in ${partitions} ${partitions === 1 ? 'partition' : 'partitions'}${sinceText}: ` +
+    `${node.id} is out of sync in ${partitions} ${partitions === 1 ? 'partition' : 'partitions'}${sinceText}: ` +
       `${String(dig(node, ['doubtful', 'why']))}. It neither votes nor serves reads there until it has resynced from the other replicas`,
   ];
 }

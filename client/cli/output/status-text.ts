@@ -24,16 +24,19 @@ Columns:
                        disk: its table can't be written, and it continues while its memory and journal have room;
                        no votes: its disk can't be written; leaving: it is being drained; down;
                        evacuated: it is down, and the others hold its partitions; returning: it waits to get them back
-  life                 its incarnation number, which increases with each start and jumps after a disk loss or restore
+  start no.            the number of its current run (incarnation), which increases with each start and jumps after a disk loss or restore
   primary, replica     partitions for which it is the first replica, or another replica
   behind               partitions that differed from another replica at the last comparison
-  doubtful             partitions that are out of sync; it does not serve them until it has resynced
-  agreed               time since all its partitions last matched all other replicas; it grows while a replica is down
+  out of sync          partitions whose data may be incomplete; it does not serve them until it has resynced
+  last in sync         time since all its partitions last matched all other replicas; it grows while a replica is down
   in flight, in doubt  transactions that it coordinates; those that it can't decide yet, for lack of a majority
   blocked              transactions that wait for unavailable nodes; the first few are listed below the tables
   version, level       its software version, and the highest feature level that it supports (see dtp upgrade)
   locks, records       locked keys; records in its transaction table
   tombstones           markers of deleted keys, kept until all replicas are known to have the deletion`;
+
+const legend = 'Primary, replica, behind and out of sync count partitions; in flight, in doubt and blocked count transactions. '
+  + 'See dtp help status.';
 
 interface Column {
   readonly title: string;
@@ -47,7 +50,7 @@ const idColumn = at('node', 'id');
 const nodeColumns: readonly Column[] = [
   idColumn, at('address', 'url'),
   { title: 'state', cell: (node, { paint }, all) => paint(...stateOf(node, all)) },
-  at('life', 'incarnation'),
+  at('start no.', 'incarnation'),
   { title: 'uptime', cell: (node) => duration(dig(node, ['uptimeMs'])) },
 ];
 
@@ -60,8 +63,8 @@ const releaseColumns: readonly Column[] = [
 
 const partitionColumns: readonly Column[] = [
   at('primary', 'partitions', 'primary'), at('replica', 'partitions', 'replica'), at('behind', 'lag', 'partitionsBehind'),
-  { title: 'doubtful', cell: (node) => (dig(node, ['doubtful']) === null ? 0 : cell(dig(node, ['doubtful', 'partitions']))) },
-  { title: 'agreed', cell: (node) => ago(dig(node, ['lag', 'lastAgreementMs'])) },
+  { title: 'out of sync', cell: (node) => (dig(node, ['doubtful']) === null ? 0 : cell(dig(node, ['doubtful', 'partitions']))) },
+  { title: 'last in sync', cell: (node) => ago(dig(node, ['lag', 'lastAgreementMs'])) },
 ];
 
 const transactionColumns: readonly Column[] = [
@@ -89,7 +92,7 @@ export function describeStatus(nodes: readonly NodeStatus[], look: Look, more: O
   const fits = look.columns === undefined || widthOf(whole) <= look.columns;
   const lines = fits ? whole : rows([...nodeColumns, ...lastColumns], nodes);
   if (answering.length > 0 && !fits) lines.push('', ...rows([idColumn, ...partitionColumns], answering));
-  if (answering.length > 0) lines.push('', ...rows(transactionColumns, answering));
+  if (answering.length > 0) lines.push('', ...rows(transactionColumns, answering), '', wrap(legend, look.columns));
   const facts = [describePlacement, describeHistory, describeEncryption, describeBackup].flatMap((describe) => describe(answering));
   lines.push(...facts.flatMap((line) => ['', wrap(line, look.columns)]));
   lines.push(...describeConflicts(conflictsIn(answering, describeKey), look));

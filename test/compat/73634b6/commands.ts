@@ -83,14 +83,15 @@ const equal = {
 };
 const verified = { identical: true, divergent: [], nodes: members.map((id) => ({ id, url, ...equal, keys: aNumber })) };
 
+/** 0.1.0 titled three of these `life`, `doubtful` and `agreed`, and printed no verdict (docs/upgrading.md). */
 const columns = [
-  'life',
+  'start no',
   'uptime',
   'primary',
   'replica',
   'behind',
-  'doubtful',
-  'agreed',
+  'out of sync',
+  'last in sync',
   'in flight',
   'in doubt',
   'blocked',

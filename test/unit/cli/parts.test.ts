@@ -117,18 +117,20 @@ describe('the status of nodes', () => {
       { id: 'n3', url: 'ws://c:1', reachable: true, novelty: { of: 'another version' } },
     ];
     expect(describeStatus(nodes, plain)).toEqual([
-      'node  address   state    life  uptime  primary  replica  behind  doubtful  agreed     version  level',
-      'n1    ws://a:1  healing     3  2 min       341      683       0         2  1.5 s ago  0.1.0        1',
+      'node  address   state    start no.  uptime  primary  replica  behind  out of sync  last in sync  version  level',
+      'n1    ws://a:1  healing          3  2 min       341      683       0            2  1.5 s ago     0.1.0        1',
       'n2    ws://b:1  down',
-      'n3    ws://c:1  up                                                                    0.1.0        1',
+      'n3    ws://c:1  up                                                                               0.1.0        1',
       '',
       'node  in flight  in doubt  blocked  locks  records  tombstones',
       'n1            2         1        8      4        9          12',
       'n3',
       '',
+      expect.stringContaining('count partitions'),
+      '',
       'n2 does not answer: connection refused',
       'n1 has no connection to n2',
-      'n1 is out of sync (doubtful) in 2 partitions since 2025-11-21 04:40:00 UTC: a row of the data table was damaged. It neither votes nor serves reads there until it has resynced from the other replicas',
+      'n1 is out of sync in 2 partitions since 2025-11-21 04:40:00 UTC: a row of the data table was damaged. It neither votes nor serves reads there until it has resynced from the other replicas',
       'n2:3:4 (2pc) is blocked and locks 2 keys of n1: it has been waiting for n2 for 12 s; if n2 never comes back: dtp resolve n2:3:4 --commit or --abort',
       'n2:3:5 (dtp) is blocked and locks 1 keys of n1: it has been waiting for n2, n4 for 0.5 s',
       '6 or more others are blocked too',
@@ -176,7 +178,7 @@ describe('the status of nodes', () => {
     it('has one table of nodes where there is room for it', () => {
       const few = nodes.slice(0, 3).map((node, i) => ({ ...node, id: `n${i}`, url: 'ws://127.0.0.1:7101' }));
       const headOf = (columns: number): string | undefined => describeStatus(few, { ...plain, columns })[0];
-      expect(headOf(130)).toMatch(/^node .* uptime .* agreed +version +level$/);
+      expect(headOf(130)).toMatch(/^node .* uptime .* last in sync +version +level$/);
       expect(headOf(80)).toMatch(/^node .* uptime +version +level$/);
     });
 
