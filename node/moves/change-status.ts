@@ -16,18 +16,25 @@ import type { Learner } from './learner.ts';
 import type { Leftovers } from './leftovers.ts';
 import { cutSources, type Reports } from './next-view.ts';
 import type { RebalanceCoordinator } from './rebalance-coordinator.ts';
+import type { ViewWriter } from './view-writer.ts';
 
 export interface ChangeStatusSources {
   readonly topology: Topology;
   readonly writtenView: View | null;
   readonly rebalancer: Pick<RebalanceCoordinator, 'isThisNode' | 'reports'>;
+  readonly viewWriter: Pick<ViewWriter, 'deciders'>;
   readonly learner: Pick<Learner, 'toCopy'>;
   readonly leftovers: Pick<Leftovers, 'partitionCount'>;
   readonly health: Fitness;
   readonly outbox: { isUp(node: string): boolean };
 }
 
-export function changeStatusOf({
+export function changeStatusOf(sources: ChangeStatusSources): ChangeStatus {
+  const { deciders } = sources.viewWriter;
+  return { ...progressOf(sources), ...(deciders && { deciders }) };
+}
+
+function progressOf({
   topology: { full, evacuated },
   writtenView,
   rebalancer,

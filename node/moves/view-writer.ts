@@ -75,6 +75,7 @@ export class ViewWriter {
   #request: Request | null = null;
   /** This node's ballots in the current view. `nextAtMs` is infinite while one runs. */
   #ballots = { highest: 0, failures: 0, nextAtMs: 0 };
+  #failedHandovers = 0;
   #lookAtMs: number | null = null;
   /** The epoch in which the last look found an accepted view. */
   #unfinishedIn = 0;
@@ -139,7 +140,10 @@ export class ViewWriter {
   /** The epoch stays, so a cluster whose members never change keeps following its configuration. */
   #handOver(): void {
     const { view, version } = this.#options.views.current;
-    this.#commitBeforeHandover(this.#firstDecidersKey, encodeFirstDeciders([version, decidersFor(view)]), () => {});
+    this.#commitBeforeHandover(this.#firstDecidersKey, encodeFirstDeciders([version, decidersFor(view)]), ([tag]) => {
+      // The first attempts of a new cluster fail, because its other nodes cannot vote yet.
+      if (tag !== Tag.committed) this.#lookAtMs = this.#afterPause(this.#failedHandovers++);
+    });
   }
 
   /** Commits only if the view's key has the current view, and no deciders have taken over. */
@@ -194,15 +198,18 @@ export class ViewWriter {
   }
 
   #onBallot({ chosen, highest, wasContended }: BallotResult): void {
-    const { nowMs, randomUint32 } = this.#options;
     if (chosen !== null) {
       this.#answerWith(chosen);
       return this.#announce(chosen);
     }
     const failures = this.#ballots.failures + Number(wasContended);
-    const waitMs = pauseMs.first + (randomUint32() % doubledMs(pauseMs.first, failures, pauseMs.max));
-    this.#ballots = { highest, failures, nextAtMs: nowMs() + waitMs };
+    this.#ballots = { highest, failures, nextAtMs: this.#afterPause(failures) };
     if (!wasContended && this.#request?.isProposed === false) this.#answer(unavailable);
+  }
+
+  #afterPause(failures: number): number {
+    const { nowMs, randomUint32 } = this.#options;
+    return nowMs() + pauseMs.first + (randomUint32() % doubledMs(pauseMs.first, failures, pauseMs.max));
   }
 
   #announce({ version, bytes }: EncodedView): void {

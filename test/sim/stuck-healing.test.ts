@@ -46,13 +46,18 @@ it('an evacuation that needs a hung disk names it', async () => {
   expect(await failuresOf(run)).toEqual([]);
 });
 
-it('an evacuation that a very slow disk holds up names it', async () => {
-  const run = async ({ cluster, view, sleep, blocked }: Stage) => {
+it('an evacuation that a very slow disk holds up names it while it takes no step, and finishes', async () => {
+  const run = async ({ cluster, view, sleep, actionFor }: Stage) => {
     const [dead, slow, healthy] = groupsIn(view())[partitionOf(viewKey, view().partitions)];
     cluster.switchOff(dead);
     cluster.world.host(slow).disk.faults.delayMs = 4_800;
-    await sleep(60_000);
-    await blocked(dead, new RegExp(`${slow}: its disk is too slow`), healthy);
+    for (let [seconds, idle] = [0, 0]; actionFor(dead, healthy)?.state !== 'done'; seconds++) {
+      const { epoch } = view();
+      await sleep(1_000);
+      idle = view().epoch === epoch ? idle + 1 : 0;
+      assert(idle < 63 || actionFor(dead, healthy).obstacle?.includes(`${slow}: its disk is too slow`));
+      assert(seconds < 280, 'the evacuation does not finish');
+    }
   };
   expect(await failuresOf(run)).toEqual([]);
 });

@@ -10,6 +10,8 @@ export interface ChangeStatus {
   readonly members: Readonly<Record<string, string>>;
   /** The members whose partitions self-healing has moved to the others. Absent if there are none. */
   readonly evacuated?: readonly string[];
+  /** The partitions of which a majority chooses the next view. Absent while one key stores the view. */
+  readonly deciders?: readonly number[];
   /** Present if the cluster began the change by itself. */
   readonly isHealing?: true;
   /** Descriptions of what the change is waiting for. Only the rebalance coordinator reports them. */

@@ -78,6 +78,9 @@ it('a 0.4.0 client follows a cluster that heals without the group of the view’
   ).connect({ nodes: cluster.urls });
   const keys = Array.from({ length: 50 }, (_, at) => `key ${at}`);
   for (const key of keys) await old.set(key, key);
+  await eventually('deciders have taken over', async () =>
+    (await db.status()).every(({ membership }) => membership.deciders),
+  );
   const [one, other] = groupsIn((await old.members()).view)[partitionOf(viewKey, config.partitions)];
   await Promise.all([one, other].map((id) => cluster.node(id).kill()));
   await untilView(old, 'the other groups are healed', (view) =>
