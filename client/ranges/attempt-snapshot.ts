@@ -2,7 +2,6 @@
 import type { Router } from '../connection/routing.ts';
 import { decodeParts } from '../keys/key-parts.ts';
 import type { EncodedKey } from '../keys/keys.ts';
-import type { Attempt } from '../transaction/attempt.ts';
 import { GetCall } from '../transaction/single.ts';
 import { limits } from '../wire/limits.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
@@ -59,14 +58,14 @@ export class AttemptSnapshot {
   }
 
   /**
-   * A snapshot shows an expired key until it is deleted, but no commit may depend on one. A read of the present has the nodes
-   * delete such a key, so that the validation fails.
+   * A snapshot shows an expired key until it is deleted, but neither a writer's commit nor its error may depend on one. A read of
+   * the present has the nodes delete such a key, so that the validation fails.
    */
-  deleteExpiredKeysBefore(attempt: Attempt<unknown>): void {
-    const options = { signal: attempt.signal, timeoutMs: limits.deadlineMsMax };
+  async deleteExpiredKeys(signal: AbortSignal): Promise<void> {
+    const options = { signal, timeoutMs: limits.deadlineMsMax };
     const read = async (key: EncodedKey): Promise<void> =>
       new GetCall(this.#router, decodeParts(key), options, () => {}).begin();
-    attempt.beforeCommit('write', async () => void (await Promise.all([...this.#expired].map(read))));
+    await Promise.all([...this.#expired].map(read));
   }
 
   close(): void {

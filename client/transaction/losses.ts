@@ -4,11 +4,25 @@ import type { Key } from '../keys/keys.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { fieldsOf, namesOf } from '../wire/messages/fields.ts';
 import { AbortReason, type Aborted } from '../wire/messages/messages.ts';
-import type { Footprint } from './footprint.ts';
+import type { Footprint, Order } from './footprint.ts';
 import { ConflictStreak } from './self-conflict.ts';
 
 /** With a reservation, this many attempts in a row follow a locked key at once. */
 export const conflictsInHaste = 3;
+
+/** After this many losses, a rerun keeps nothing of the previous attempt: what it kept may be why it loses. */
+const reusingLossesMax = 2;
+/** With so few keys, all their values cost less than asking for the changes in every commit. */
+const fewKeys = 3;
+
+/** Whether the attempt after this one may keep reads. The last one may not: a kept page can lack a write that was being committed. */
+export function mayKeepReads(attempts: number, maxAttempts: number): boolean {
+  return attempts <= reusingLossesMax && attempts + 1 < maxAttempts;
+}
+
+export function isWorthKeeping({ ranges, reads }: Order, { keyCount }: Footprint): boolean {
+  return ranges.length > 0 || (reads.length > 0 && keyCount > fewKeys);
+}
 
 export class Losses {
   /** The key of the last conflict, if a node named it. */

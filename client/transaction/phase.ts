@@ -10,7 +10,7 @@ export type Phase =
   | { at: 'running' }
   /** The function has returned, and calls that it did not await are finishing. */
   | { at: 'draining'; lateKey: Key | undefined }
-  /** The hooks before the commit run. */
+  /** The hooks before the commit run, or the expired keys that a snapshot has shown are being deleted. */
   | { at: 'completing' }
   /** The hooks after the outcome run. `settle` ends the call with that outcome, and is null before a retry. */
   | { at: 'concluding'; settle: (() => void) | null }

@@ -18,7 +18,7 @@ import type { Reservation } from './reservation.ts';
 import { keepStack } from '../failure.ts';
 import { nothingCarried, withoutReads, type Carried } from './carried.ts';
 import { Footprint, type Entry, type Order } from './footprint.ts';
-import { conflictsInHaste, Losses } from './losses.ts';
+import { conflictsInHaste, isWorthKeeping, Losses, mayKeepReads } from './losses.ts';
 import { lateWrite, warnOfUnusedRead, warnOfLateCall, whenDrained } from './missing-await.ts';
 import type { EncodedKey, Key } from '../keys/keys.ts';
 import { DrawnNumbers, type Numbers } from './numbers.ts';
@@ -41,11 +41,6 @@ import type { Results } from '../wire/messages/results.ts';
 
 /** What is chained to it runs behind all that is due already. */
 const nextMicrotask = Promise.resolve();
-
-/** After this many losses, a rerun keeps nothing of the previous attempt: what it kept may be why it loses. */
-const reusingLossesMax = 2;
-/** With so few keys, all their values cost less than asking for the changes in every commit. */
-const fewKeys = 3;
 
 /** What the transactions of one database handle share. */
 export interface TransactionSetup<Tx extends Transaction> {
@@ -281,10 +276,17 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
       if (this.#onlyReadsSnapshot) return this.#resolve(undefined);
       if (this.#footprint.excess !== null) return this.#reject(this.#footprint.excess);
       this.#footprint.defersLimits = false;
-      if (this.#lists?.snapshot?.hasExpiredKeys === true) this.#lists.snapshot.deleteExpiredKeysBefore(this.currentAttempt());
-      if (this.#hooks?.hasBeforeHooks === true) this.#complete(this.#hooks);
-      else this.#send();
+      this.#afterExpiry(() => (this.#hooks?.hasBeforeHooks === true ? this.#complete(this.#hooks) : this.#send()));
     });
+  }
+
+  #afterExpiry(next: () => void): void {
+    const snapshot = this.#lists?.snapshot;
+    if (snapshot?.hasExpiredKeys !== true) return next();
+    const phase: Phase = { at: 'completing' };
+    this.#phase = phase;
+    const deleted = snapshot.deleteExpiredKeys(this.currentAttempt().signal);
+    deleted.then(() => this.#phase === phase && next(), (error: unknown) => this.#phase === phase && this.#reject(error));
   }
 
   /** Such an attempt needs no validation. A hook before the commit counts as a write, because it may make one. */
@@ -330,7 +332,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     if (this.#onlyReadsSnapshot || this.#footprint.excess !== null) return this.#reject(thrown);
     // What may succeed unchanged comes from nodes that could not answer, and not from what was read.
     if (thrown instanceof DtpError && thrown.retryable) return this.#reject(thrown);
-    if (this.#lists?.hasLostInstant !== true) return this.#failIfTrue(thrown);
+    if (this.#lists?.hasLostInstant !== true) return this.#afterExpiry(() => this.#failIfTrue(thrown));
     this.#giveUpReservation();
     this.#tryAgain(AbortReason.stale, nothingCarried, { cause: thrown });
   }
@@ -356,7 +358,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     this.#reservation = null;
     // Nodes commit what has listed by DTP, whatever the default of the cluster or of this handle.
     const hasListed = order.ranges.length > 0;
-    if (this.#attempts <= reusingLossesMax && (hasListed || (order.reads.length > 0 && this.#footprint.keyCount > fewKeys))) {
+    if (mayKeepReads(this.#attempts, this.maxAttempts) && isWorthKeeping(order, this.#footprint)) {
       order = { wantsChanges: true, ...order };
     }
     const protocol = hasListed ? null : this.#protocol;

@@ -117,6 +117,22 @@ describe('a rerun', () => {
     ),
   );
 
+  it('keeps no page in its last attempt, where a write that was being committed would fail the call', () =>
+    run(
+      async ({ db, other }) => {
+        const count = async (tx, nth) => {
+          const [hot, rows] = await Promise.all([tx.get('hot'), tx.count(['a'])]);
+          tx.set('result', hot);
+          if (nth > 1) return rows;
+          await other.set('hot', 1);
+          void db.set(['a', 1], 1);
+        };
+        await db.set('hot', 0);
+        expect(await counted(db, count, { maxAttempts: 2 })).toMatchObject({ result: 1, runs: 2 });
+      },
+      { nodes: 3 },
+    ));
+
   it('has its kept reads validated', () =>
     run(async ({ db, other }) => {
       const interfere = (nth) => nth <= 2 && other.set(nth === 1 ? 'hot' : 'calm', nth);

@@ -91,6 +91,19 @@ it.each([false, true])('a function joins a database and edits a queue in one run
   }),
 );
 
+it('a function that writes, and then throws because of an expired key, runs again', () =>
+  simulate({ nodes: 1 }, async ({ db, sleep }) => {
+    await db.count([]);
+    await db.set('lease', 'taken', { expireInMs: 5 });
+    await sleep(10);
+    let runs = 0;
+    await db.transaction(async (tx) => {
+      tx.set('runs', ++runs);
+      if (await tx.has('lease')) throw new Error('the lease is taken');
+    }, snapshot);
+    expect(runs).toBe(2);
+  }));
+
 it('a report needs only the right to read its keys', () =>
   simulate({ roles: { reader: { read: [['shop']] } }, users: { ann: ['reader'] } }, async ({ db, cluster }) => {
     await db.set(['shop', 1], 'tea');

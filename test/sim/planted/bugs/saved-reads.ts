@@ -125,9 +125,7 @@ export const savedReadBugs: readonly PlantedBug[] = [
   {
     name: 'reuse-after-any-loss',
     wrong: 'A rerun keeps reads and pages however often it has lost.',
-    patches: [
-      { module: 'client/transaction/transaction-run.ts', find: '$attempts <= reusingLossesMax', replace: 'true' },
-    ],
+    patches: [{ module: 'client/transaction/losses.ts', find: '$attempts <= reusingLossesMax', replace: 'true' }],
   },
   {
     name: 'presumption-unchecked',
