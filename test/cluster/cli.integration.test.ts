@@ -327,7 +327,7 @@ describe('dtp get, set, delete and status', () => {
     expect(forPeople).toMatchObject({ code: 0, stderr: '' });
     const [verdict, , head = '', ...rows] = forPeople.stdout.trimEnd().split('\n');
     expect(verdict).toMatch(/^(OK|WARNING): /);
-    expect(head).toMatch(/^node +address +state +start no\. +/);
+    expect(head).toMatch(/^node +address +state +start ID +/);
     expect(rows.slice(0, 3).map((row) => row.split(/ +/).slice(0, 4))).toEqual(cluster.nodes.map(({ id, url }) => [id, url, 'up', expect.stringMatching(/^\d+$/)]));
 
     const { nodes } = JSON.parse((await cluster.dtp('status', '--json')).stdout) as { nodes: Record<string, unknown>[] };

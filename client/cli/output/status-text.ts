@@ -24,7 +24,7 @@ Columns:
                        disk: its table can't be written, and it continues while its memory and journal have room;
                        no votes: its disk can't be written; leaving: it is being drained; down;
                        evacuated: it is down, and the others hold its partitions; returning: it waits to get them back
-  start no.            the number of its current run (incarnation), which increases with each start and jumps after a disk loss or restore
+  start ID             identifies its current run (incarnation); it increases with each start and jumps after a disk loss or restore
   primary, replica     partitions for which it is the first replica, or another replica
   behind               partitions that differed from another replica at the last comparison
   out of sync          partitions whose data may be incomplete; it does not serve them until it has resynced
@@ -50,7 +50,7 @@ const idColumn = at('node', 'id');
 const nodeColumns: readonly Column[] = [
   idColumn, at('address', 'url'),
   { title: 'state', cell: (node, { paint }, all) => paint(...stateOf(node, all)) },
-  at('start no.', 'incarnation'),
+  at('start ID', 'incarnation'),
   { title: 'uptime', cell: (node) => duration(dig(node, ['uptimeMs'])) },
 ];
 

@@ -8,7 +8,7 @@ export function describeVerdict(state: ClusterState, { paint, columns }: Look): 
   const worst = problems.find(({ level }) => level === 'critical') ?? problems.find(({ level }) => level === 'warning');
   if (worst === undefined) {
     const up = state.nodes.filter(({ reachable }) => reachable).length;
-    const nodes = `${up} of ${plural(state.nodes.length, 'node')} ${up === 1 ? 'is' : 'are'} up`;
+    const nodes = state.nodes.length === 1 ? 'the node is up' : `${up} of ${state.nodes.length} nodes are up`;
     return paint('green', wrap(`OK: ${nodes}, and nothing needs attention.`, columns));
   }
   const others = problems.length > 1 ? `See below for ${plural(problems.length - 1, 'more problem')}.` : '';

@@ -85,7 +85,7 @@ const verified = { identical: true, divergent: [], nodes: members.map((id) => ({
 
 /** 0.1.0 titled three of these `life`, `doubtful` and `agreed`, and printed no verdict (docs/upgrading.md). */
 const columns = [
-  'start no',
+  'start ID',
   'uptime',
   'primary',
   'replica',

@@ -117,10 +117,10 @@ describe('the status of nodes', () => {
       { id: 'n3', url: 'ws://c:1', reachable: true, novelty: { of: 'another version' } },
     ];
     expect(describeStatus(nodes, plain)).toEqual([
-      'node  address   state    start no.  uptime  primary  replica  behind  out of sync  last in sync  version  level',
-      'n1    ws://a:1  healing          3  2 min       341      683       0            2  1.5 s ago     0.1.0        1',
+      'node  address   state    start ID  uptime  primary  replica  behind  out of sync  last in sync  version  level',
+      'n1    ws://a:1  healing         3  2 min       341      683       0            2  1.5 s ago     0.1.0        1',
       'n2    ws://b:1  down',
-      'n3    ws://c:1  up                                                                               0.1.0        1',
+      'n3    ws://c:1  up                                                                              0.1.0        1',
       '',
       'node  in flight  in doubt  blocked  locks  records  tombstones',
       'n1            2         1        8      4        9          12',
