@@ -21,8 +21,9 @@ export function crowdName(number: number): string {
 }
 
 /** Two mostly go to different coordinators, so that they meet at the replicas; and one that reads here and commits there knows more than its coordinator, or less. */
-export function drawCrowds(random: Random, slowness: number, protocols: readonly CommitProtocolName[]): CrowdPlan[] {
-  const count = random.pick([0, 0, 1, 2]);
+export function drawCrowds(random: Random, hasGroups: boolean, slowness: number, protocols: readonly CommitProtocolName[]): CrowdPlan[] {
+  // With several replica groups, more runs have a crowd, because little else forms batches across groups.
+  const count = random.pick(hasGroups ? [0, 0, 1, 1, 1, 1, 1, 2] : [0, 0, 1, 2]);
   return Array.from({ length: count }, (_, i) => ({
     number: i + 1, size: random.pick([4, 8, 16]), pauseMs: Math.ceil(random.pick([20, 50]) * slowness), protocol: random.pick(protocols), routing: random.pick(['led', ...wilful]),
   }));

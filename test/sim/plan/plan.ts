@@ -178,7 +178,7 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
   const leisure = slownessOf(conditions) * (heals ? 10 : hasChanges ? 3 : 1);
   const passerBy = random.fork('passer-by');
   const passerByPauseMs = passerBy.chance(0.5) || endorsed ? Math.ceil(passerBy.pick([5, 20]) * leisure) : null;
-  return { seed: String(seed), workload: name, shape: isScrubbed ? { ...shape, healing: { ...shape.healing, scrubIntervalMs: 5_000 } } : shape, conditions, protocols, clients, passerByPauseMs, crowds: drawCrowds(random.fork('crowds'), leisure, protocols), durationMs: lengthMs, injections };
+  return { seed: String(seed), workload: name, shape: isScrubbed ? { ...shape, healing: { ...shape.healing, scrubIntervalMs: 5_000 } } : shape, conditions, protocols, clients, passerByPauseMs, crowds: drawCrowds(random.fork('crowds'), shape.nodes > shape.replicationFactor, leisure, protocols), durationMs: lengthMs, injections };
 }
 
 /** Nobody configures timeouts that a healthy network of theirs does not keep: with them hardly anything is ever done, and nothing is tested. */

@@ -7,11 +7,15 @@
  * their words.
  */
 import type { Transaction } from '../../../client/index.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
+import { routerOf } from '../../../client/router-of.ts';
 import type { Client } from '../../../node/testing/client.ts';
 import type { Committed } from '../../../node/testing/late-question.ts';
 import { ended } from './attempt.ts';
 
 const tagCount = 4;
+/** Contention shrinks batches across groups to one member, so this share of the crowds does nothing but span two groups. */
+const spanChance = 0.5;
 const askChance = 0.2;
 /** Of its own transactions it remembers the last ones. */
 const rememberedMax = 256;
@@ -48,7 +52,7 @@ function look({ tags: [tag] }: Gathering, own: string, from: Promise<void> | nul
 }
 
 /** Members on both tags can share a batch across groups. Their homes differ, and some read the hot key, so that they may abort it. */
-function span({ tags }: Gathering, own: string, place: number): Deed {
+function span({ tags, half }: Gathering, own: string, place: number): Deed {
   const keys = [own, `${hotKey(tags[1])} for ${own}`];
   const writes = place % 3 === 2 ? keys.filter((_key, i) => i === place % 2) : keys;
   const reads = place % 4 === 3 ? [...keys, hotKey(tags[1])] : keys;
@@ -56,6 +60,7 @@ function span({ tags }: Gathering, own: string, place: number): Deed {
     reads, writes,
     act: async (tx) => {
       await tx.getMany(reads);
+      await half;
       for (const key of writes) tx.set(key, place);
     },
   };
@@ -72,8 +77,14 @@ const deeds: readonly ((gathering: Gathering, own: string, place: number) => Dee
   (gathering, own) => look(gathering, own, null, gathering.end),
   (gathering, own) => look(gathering, own, gathering.half, gathering.end),
   span,
-  span,
 ];
+
+/** The tags in other replica groups. It tries further ones, because the usual few may all lie in one group. */
+function tagsApartFrom({ db }: Client, tag: number): number[] {
+  const router = routerOf(db);
+  const partitionOf = (each: number): number => router.partitionOf(encodeKey(hotKey(each)));
+  return [...Array(2 * tagCount).keys()].filter((other) => router.isAcrossGroups([tag, other].map(partitionOf)));
+}
 
 /** What the client does each time: as many of them as that, some of which take so long. */
 export function crowd(client: Client, size: number, lastsMs: number): () => Promise<void> {
@@ -97,10 +108,14 @@ export function crowd(client: Client, size: number, lastsMs: number): () => Prom
   }
 
   return async () => {
-    const tags = [random.below(tagCount), random.below(tagCount)] as const;
+    const tag = random.below(tagCount);
+    const apart = tagsApartFrom(client, tag);
+    const isSpanning = apart.length > 0 && random.chance(spanChance);
+    const choices = isSpanning ? [span] : deeds;
+    const tags = [tag, isSpanning ? random.pick(apart) : random.below(tagCount)] as const;
     const gathering = { tags, half: client.sleep(lastsMs / 2), end: client.sleep(lastsMs) };
-    const likely = random.pick(deeds);
-    await Promise.all(Array.from({ length: size }, (_, i) => join((random.chance(0.5) ? likely : random.pick(deeds))(gathering, `crowd{${tags[0]}} ${name} ${i}`, i))));
+    const likely = random.pick(choices);
+    await Promise.all(Array.from({ length: size }, (_, i) => join((random.chance(0.5) ? likely : random.pick(choices))(gathering, `crowd{${tags[0]}} ${name} ${i}`, i))));
     if (committed.length > 0 && random.chance(askChance)) await client.askLate(random.pick(committed));
   };
 }
