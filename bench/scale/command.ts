@@ -66,7 +66,7 @@ export function registerScale(command: Command): void {
     .option('--part <list>', 'model: simulated nodes; real: seven processes against three', words(parts), ['model'])
     .option('--nodes <list>', 'model: cluster sizes', wholes(1, 64), [3, 7, 21, 48])
     .option('--operation <list>', `model: any of ${operationNames.join(', ')}`, words(operationNames), operationNames)
-    .option('--calls <n>', 'model: measured calls per caller', whole(1, 1_000), 4)
+    .option('--calls <n>', 'model: measured calls per caller', whole(1, 1_000), 2)
     .option('--seed <text>', 'model: the seed of the simulation', 'scale')
     .option('--callers-per-node <n>', 'real: concurrent callers for each node', whole(1, 1_000), 64)
     .option('--accounts <n>', 'real: number of accounts', whole(2, 10_000_000), 10_000)
