@@ -68,6 +68,7 @@ interface Question extends PageWanted {
   /** If set, the answer covers only the partitions that the requester replicates too, and has the digests of these. */
   readonly digestsOf: readonly number[] | undefined;
   at: Version;
+  limit: number;
   /** Changes are returned only up to here, if that is before `at`. */
   blockedBehind: Version;
   waitsFor: TxnId | Hold | null;
@@ -283,7 +284,8 @@ export class ScanAnswers {
     };
     const retry = (): void => this.#answer(question);
     const page = this.#read(question, () => store.past.families.page(wanted, isMine, read), retry);
-    if (page === waiting) return;
+    // A shorter page is better than one whose rows are never in memory together.
+    if (page === waiting) return void (question.limit = Math.min(question.limit, store.versions.cold.pages.rowsMax));
     const { rows, upTo, next, omittedUpTo } = page;
     invariant(upTo <= at, 'a page beyond its closed timestamp', upTo, at);
     const digests =

@@ -40,6 +40,7 @@ export function lmdbPageSource(current: () => Prefetching): PageSource {
   return {
     jobsMax,
     residentMs: 2_000,
+    cautionMs: 100,
     nowMs: clock.monotonicMs,
     nextTurn: (action) => void startTimer(action, 1),
     takeFaults: () => faults.takeOwn(),

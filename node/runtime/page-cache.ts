@@ -17,6 +17,8 @@ export interface CursorPlace {
 export interface PageSource extends KeyLoader {
   /** A row that was used within this time is taken to be in memory still. */
   readonly residentMs: number;
+  /** For this long after a lookup by key has faulted, the others risk no fault. */
+  readonly cautionMs: number;
   /** The page faults of the event loop since the last call. */
   takeFaults(): number;
   /** The keys whose lookups load about so many bytes ahead of a cursor. */
@@ -26,7 +28,7 @@ export interface PageSource extends KeyLoader {
 }
 
 export interface AttemptOptions {
-  /** The reader looks up keys. On a cold table it then risks no fault, except for rows that were read recently. */
+  /** The reader looks up keys. While such readers need the disk, it risks no fault, except for rows that were read recently. */
   readonly byKey?: boolean;
   /** How much a sequential reader is going to read. */
   readonly aheadBytes?: number;
@@ -37,6 +39,8 @@ export const byKey: AttemptOptions = { byKey: true };
 /** The result of an interrupted attempt. Without keys, it has to wait only for the next turn. */
 export class Miss {
   readonly keys: Buffer[] = [];
+  /** What a long scan needs behind the last key. The keys for that are known only when these are loaded. */
+  further: (Omit<CursorPlace, 'key'> & { readonly bytes: number }) | null = null;
 }
 
 interface Attempt {
@@ -58,6 +62,12 @@ const readsPerFault = 128;
 /** Each disk read adds 1, and each key that was loaded needlessly takes a little away. */
 const coldness = { threshold: 4, max: 64, perNeedlessLoad: 1 / 32, lastsMs: 5_000 } as const;
 const aheadBytesMax = 1_024 * 1_024;
+/** A scan that has read this much gets twice as much loaded. With a fixed amount, its repeats would take quadratic time. */
+const longScanBytes = 2 * aheadBytesMax;
+/** A longer scan may not fit in memory, and would then start again forever. The repair of a damaged family can be that long. */
+const repeatableBytesMax = 384 * 1_024 * 1_024;
+/** While pages are evicted before their reader runs again, it loads only so many rows at a time. */
+const thrashing = { rowsMax: 64, lastsMs: 2_000 } as const;
 const tableEnd = Buffer.of(0xff);
 const recentKeysMax = 32_768;
 /** One instance, because a stack trace costs more than a read. */
@@ -76,7 +86,10 @@ export class PageCache {
   #turnFaults = 0;
   #coldness = 0;
   #coldUntilMs = 0;
-  /** By the hash of a loaded key, when it was last used. There are two generations. */
+  #thrashesUntilMs = -Infinity;
+  /** Scans do not count. Otherwise the scrub alone would send all gets of cached rows through the other threads. */
+  #lookupFaultAtMs = -Infinity;
+  /** By the hash of a key that was loaded or looked up, when it was last used. There are two generations. */
   #recent = new Map<number, number>();
   #older = new Map<number, number>();
   /** For how long the present reader has waited. Its own rows stay recent meanwhile, or it might never finish. */
@@ -97,6 +110,11 @@ export class PageCache {
   get isCold(): boolean {
     if (this.#coldness > 0 && this.#source.nowMs() >= this.#coldUntilMs) this.#coldness = 0;
     return this.#coldness >= coldness.threshold;
+  }
+
+  /** How many rows a reader can expect to have in memory together. */
+  get rowsMax(): number {
+    return this.#source.nowMs() < this.#thrashesUntilMs ? thrashing.rowsMax : Infinity;
   }
 
   get waitingCount(): number {
@@ -157,7 +175,7 @@ export class PageCache {
   }
 
   /** Calls back later, when another attempt would get further; never after the table is closed. */
-  load({ keys }: Miss, done: (diskReads: number) => void): void {
+  load({ keys, further }: Miss, done: (diskReads: number) => void): void {
     if (this.#isClosed) return;
     const sinceMs = this.#source.nowMs();
     const retry = (diskReads: number): void => {
@@ -171,7 +189,19 @@ export class PageCache {
       this.#resume();
     };
     if (keys.length === 0) this.#source.nextTurn(() => resume(0));
-    else this.loader.load(keys, resume);
+    else this.#loadKeys(keys.slice(0, this.rowsMax), further, resume);
+  }
+
+  #loadKeys(keys: readonly Buffer[], further: Miss['further'], done: (diskReads: number) => void, before = 0): void {
+    this.loader.load(keys, (diskReads) => {
+      const total = before + diskReads;
+      if (further === null || this.#isClosed) return done(total);
+      const bytes = further.bytes - pageBytes * Math.max(keys.length, diskReads);
+      const place = { key: keys.at(-1) as Buffer, ...further };
+      const next = bytes > 0 ? this.#source.keysAhead(place, Math.min(aheadBytesMax, bytes)) : [];
+      if (next.length === 0) done(total);
+      else this.#loadKeys(next, { ...further, bytes }, done, total);
+    });
   }
 
   close(): void {
@@ -184,12 +214,16 @@ export class PageCache {
     const attempt = this.#attempt;
     if (attempt === null || this.#coldness + this.#turnFaults === 0) return;
     const isTurnOver = this.#turnFaults >= faultsPerTurn;
+    if (attempt.faults >= faultsPerTurn / 2 && attempt.miss === null && this.#isRecent(key))
+      this.#thrashesUntilMs = this.#source.nowMs() + thrashing.lastsMs;
     const isCautious =
       attempt.faults >= this.#allowanceOf(attempt) ||
       (attempt.miss !== null && attempt.miss.keys.length > 0) ||
-      (attempt.options?.byKey === true && this.isCold);
-    const needsLoad = (isTurnOver && attempt.faults > 0) || (isCautious && !this.#isRecent(key));
+      (attempt.options?.byKey === true && this.#areLookupsCold);
+    // A load has not helped a recent row that faults. Loading the others again for each turn would take quadratic time.
+    const needsLoad = (isCautious || (isTurnOver && attempt.faults > 0)) && !this.#isRecent(key);
     if (needsLoad || isTurnOver) this.#interrupt(attempt, needsLoad ? [Buffer.from(key)] : []);
+    if (!isCautious && attempt.options?.byKey === true && this.isCold) this.#remember(hashOf(key));
   }
 
   /** The table calls this after each lookup, and after a few steps of a cursor. Returns whether it has noticed a fault. */
@@ -206,26 +240,35 @@ export class PageCache {
   afterCursorFault(place: CursorPlace, bytes: number): void {
     const attempt = this.#attempt;
     if (attempt === null) return;
+    if (bytes > repeatableBytesMax && attempt.miss === null) return void (this.#attempt = null);
     if (++attempt.cursorFaults < this.#allowanceOf(attempt) && this.#turnFaults < faultsPerTurn) return;
     const planned = place.isReverse ? undefined : attempt.options?.aheadBytes;
     if (planned === undefined && place.key === place.bound) return;
     // A sequential reader goes on behind the bound with its next cursor.
     const bound = planned === undefined ? place.bound : tableEnd;
     const aheadBytes = Math.min(aheadBytesMax, Math.max(planned ?? 0, pageBytes + 3 * bytes));
-    this.#interrupt(attempt, this.#source.keysAhead({ key: place.key, bound, isReverse: place.isReverse }, aheadBytes));
+    const { key, isReverse } = place;
+    const further =
+      bytes < longScanBytes ? null : { bound, isReverse, bytes: Math.min(2 * bytes, repeatableBytesMax - bytes) };
+    this.#interrupt(attempt, this.#source.keysAhead({ key, bound, isReverse }, aheadBytes), further);
+  }
+
+  get #areLookupsCold(): boolean {
+    return this.isCold && this.#source.nowMs() - this.#lookupFaultAtMs <= this.#source.cautionMs;
   }
 
   #allowanceOf({ readsBefore }: Attempt): number {
     return 1 + Math.floor((this.#reads - readsBefore) / readsPerFault);
   }
 
-  #interrupt(attempt: Attempt, keys: readonly Buffer[]): never {
+  #interrupt(attempt: Attempt, keys: readonly Buffer[], further: Miss['further'] = null): never {
     if (attempt.miss === null) {
       attempt.miss = new Miss();
       // A page may end long before its row limit, so the loads grow with the rows that it has really needed.
       attempt.skipsLeft = attempt.options?.byKey === true ? Infinity : 16 + 3 * (this.#reads - attempt.readsBefore);
     }
     attempt.miss.keys.push(...keys);
+    attempt.miss.further = further;
     throw interruption;
   }
 
@@ -239,6 +282,7 @@ export class PageCache {
     this.faults += faults;
     this.#turnFaults += faults;
     if (this.#attempt !== null) this.#attempt.faults += faults;
+    if (this.#attempt === null || this.#attempt.options?.byKey === true) this.#lookupFaultAtMs = this.#source.nowMs();
     this.#cool(faults);
   }
 
@@ -276,6 +320,7 @@ function hashOf(key: Buffer): number {
 const inMemory: PageSource = {
   jobsMax: 0,
   residentMs: Infinity,
+  cautionMs: 0,
   takeFaults: () => 0,
   keysAhead: () => [],
   nowMs: () => 0,

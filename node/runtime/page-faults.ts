@@ -6,7 +6,8 @@ import { clock } from '../../client/wire/real-clock.ts';
 const sampleEveryMs = { warm: 0.4, cold: 0.03 } as const;
 const coldForMs = 1_000;
 
-const ofProcess = (): number => process.resourceUsage().majorPageFault;
+/** Windows counts minor faults too, so a table in memory would always seem cold there. */
+const ofProcess = (): number => (process.platform === 'win32' ? 0 : process.resourceUsage().majorPageFault);
 
 /** Null except on Linux. */
 function ofThread(): number | null {
@@ -19,7 +20,7 @@ function ofThread(): number | null {
   }
 }
 
-/** Windows counts minor faults too. There, and without a count per thread, a fault must also have taken its time. */
+/** Without a count per thread, a fault must also have taken its time. */
 const faultMsMin = 0.1;
 
 export class PageFaults {

@@ -1,4 +1,7 @@
-/** Queues the keys whose pages other threads are to load. Readers take turns, so that a get does not wait for a list. */
+/**
+ * Queues the keys whose pages other threads are to load. Readers take turns, so that a get does not wait for a list. Every
+ * second key belongs to the oldest reader. Beside many gets, a list would otherwise lose its first pages before it has the last.
+ */
 
 export interface KeyLoader {
   readonly jobsMax: number;
@@ -33,7 +36,9 @@ export class PageLoader {
   delayMs = 0;
   readonly #source: KeyLoader;
   readonly #onLoaded: (keys: readonly Buffer[], diskReads: number) => void;
-  #queue: Request[] = [];
+  /** Both have the requests with keys that no job has taken yet. */
+  readonly #inTurns = new Set<Request>();
+  readonly #byAge = new Set<Request>();
   /** The oldest first. */
   readonly #jobs = new Set<Job>();
   #busyMs = 0;
@@ -58,22 +63,27 @@ export class PageLoader {
   load(keys: readonly Buffer[], done: (diskReads: number) => void): void {
     const queuedAtMs = this.#source.nowMs();
     if (this.waitingCount++ === 0) this.#busySinceMs = queuedAtMs;
-    this.#queue.push({ keys, done, queuedAtMs, started: 0, loaded: 0, diskReads: 0 });
+    const request = { keys, done, queuedAtMs, started: 0, loaded: 0, diskReads: 0 };
+    this.#inTurns.add(request);
+    this.#byAge.add(request);
     this.#startJobs();
   }
 
   stop(): void {
-    this.#queue = [];
+    this.#inTurns.clear();
+    this.#byAge.clear();
   }
 
   #startJobs(): void {
-    while (this.#jobs.size < this.#source.jobsMax && this.#queue.length > 0) {
+    while (this.#jobs.size < this.#source.jobsMax && this.#byAge.size > 0) {
       const [keys, requests]: [Buffer[], Request[]] = [[], []];
-      while (keys.length < keysPerJob && this.#queue.length > 0) {
-        const request = this.#queue.shift() as Request;
+      while (keys.length < keysPerJob && this.#byAge.size > 0) {
+        const request = (keys.length % 2 === 0 ? this.#inTurns : this.#byAge).values().next().value as Request;
         keys.push(request.keys[request.started++] as Buffer);
         requests.push(request);
-        if (request.started < request.keys.length) this.#queue.push(request);
+        this.#inTurns.delete(request);
+        if (request.started < request.keys.length) this.#inTurns.add(request);
+        else this.#byAge.delete(request);
       }
       const job = { keys, requests, beganAtMs: this.#source.nowMs() };
       this.#jobs.add(job);

@@ -115,3 +115,24 @@ it('counts reads that hang against the health of their node', () =>
     await sleep(25_000);
     expect(JSON.stringify(await db.status())).not.toContain('slow-disk');
   }));
+
+it('finishes large calls and their checkpoint although rows are evicted before all of them are loaded', () =>
+  inColdCluster(
+    2,
+    async ({ db, disks, sleep, evict }) => {
+      const appendToFamilies = (member) => db.setMany(numbers(500).map((i) => [[['f', i], member], i]));
+      await appendToFamilies(0);
+      await evict();
+      disks.n1.coldTable = { ...taking(16), residentMs: 100 };
+      expect(await db.count(['k'])).toBe(rows);
+      await sleep(6_000);
+      const keys = numbers(rows).map((i) => ['k', i]);
+      expect(await db.getMany(keys, { timeoutMs: 3_000 })).toEqual(numbers(rows));
+      await sleep(6_000);
+      await appendToFamilies(1);
+      await sleep(30_000);
+      const [{ store }] = await db.status();
+      expect(store.overlayBytes).toBe(0);
+    },
+    { nodes: 1 },
+  ));

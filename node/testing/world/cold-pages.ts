@@ -40,6 +40,10 @@ export class ColdPages implements PageSource {
     return this.#disk.coldTable?.thrashes === true ? 2 : 2_000;
   }
 
+  get cautionMs(): number {
+    return this.#disk.coldTable?.thrashes === true ? Infinity : 100;
+  }
+
   nowMs(): number {
     return this.#disk.scheduler.nowMs;
   }

@@ -17,6 +17,7 @@ function coldReplica() {
   const pages = new PageCache({
     jobsMax: 2,
     residentMs: 1_000,
+    cautionMs: 100,
     load,
     nowMs: () => 0,
     takeFaults: () => 8,
