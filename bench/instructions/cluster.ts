@@ -12,6 +12,7 @@ export type Product = typeof import('../../client/database.ts') &
   typeof import('../../client/options.ts') &
   typeof import('../../client/connection/routing.ts') &
   typeof import('../../client/keys/space.ts') &
+  typeof import('../../client/wire/real-clock.ts') &
   typeof import('../../node/config.ts') &
   typeof import('../../node/node.ts') &
   typeof import('../../node/runtime/lmdb-table.ts') &
@@ -21,7 +22,7 @@ export type Product = typeof import('../../client/database.ts') &
 
 /** The modules of a built checkout, 0.4.0 or later. */
 export async function productIn(directory: string): Promise<Product> {
-  const client = ['database', 'options', 'connection/routing', 'keys/space'].map((name) => `client/${name}.js`);
+  const client = ['database', 'options', 'connection/routing', 'keys/space', 'wire/real-clock'].map((name) => `client/${name}.js`);
   const node = ['config', 'node', 'runtime/lmdb-table', 'runtime/real-disk', 'store/digests', 'store/store'].map(
     (name) => `node/${name}.js`,
   );
@@ -50,6 +51,10 @@ export class InProcessCluster {
 
   async start(directory: string): Promise<void> {
     const { checkConfig, mapSizes, Node, Store } = this.#product;
+    // The table samples page faults by the real clock, and would take those of Valgrind for a cold cache.
+    const { resourceUsage } = process;
+    process.resourceUsage = () => Object.assign(resourceUsage(), { majorPageFault: 0 });
+    this.#product.clock.monotonicMs = () => this.#loop.nowMs;
     // Valgrind's address space has no room for three tables of the usual size.
     mapSizes.set(directory, 2 ** 30);
     const checked = checkConfig({ cluster: 'counted', nodes: members });
