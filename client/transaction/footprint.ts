@@ -11,7 +11,7 @@ import { DtpError } from '../wire/errors.ts';
 import { ListPages } from '../ranges/list-pages.ts';
 import { fieldsOf, namesOf } from '../wire/messages/fields.ts';
 import type { Aborted } from '../wire/messages/messages.ts';
-import type { KeyRange } from '../wire/placement/key-range.ts';
+import { withPartitionsOf, type KeyRange } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
 import type { Cache } from './cache.ts';
 import { newerOf, nothingCarried, offeredBy, type Carried, type FlatRows, type Offered } from './carried.ts';
@@ -369,16 +369,17 @@ function isSeen({ from, to }: Listed): boolean {
 }
 
 function withRanges(order: Order, ranges: readonly Listed[]): Order {
-  const partitions = new Set(order.partitions);
-  for (const { first, end } of ranges) for (let partition = first; partition < end; partition++) partitions.add(partition);
+  const partitions = withPartitionsOf(ranges, order.partitions);
   const parts = ranges.flatMap((range) => partsAround(range, range.gap));
   // Checking a gap too is safe: it can only cause a needless retry.
-  return { ...order, ranges: parts.length <= limits.transactionRangesMax ? parts : ranges, partitions: [...partitions] };
+  return { ...order, ranges: parts.length <= limits.transactionRangesMax ? parts : ranges, partitions };
 }
 
 export function bodyOf({ reads, writes, ranges }: Order): Body {
   if (ranges.length === 0) return [reads, writes];
-  return [reads, writes, [], ranges.flatMap(({ from, to, first, end, at }) => [from, to, first, end, at])];
+  const flat: (EncodedKey | number)[] = [];
+  for (const { from, to, first, end, at } of ranges) flat.push(from, to, first, end, at);
+  return [reads, writes, [], flat];
 }
 
 /** All keys of an order, some of them twice. */

@@ -6,7 +6,7 @@
  * node share one parse, and the memo lives no longer than the bytes do.
  */
 import { decodeBody, encodeBody } from '../../client/wire/messages/codec.ts';
-import type { KeyRange } from '../../client/wire/placement/key-range.ts';
+import { withPartitionsOf, type KeyRange } from '../../client/wire/placement/key-range.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import type { Body, Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import { fieldsOf } from '../../client/wire/messages/fields.ts';
@@ -102,10 +102,10 @@ function parse(body: Body, partitionOf: (key: Key) => number): ParsedBody {
     return writePartitions[write] as number;
   });
   const ranges = listed === undefined ? none : rangesOf(listed);
-  const ofKeys = readsOtherKeys ? writePartitions.concat(readPartitions) : writePartitions;
+  const ofKeys = distinct(readsOtherKeys ? writePartitions.concat(readPartitions) : writePartitions);
   return {
     readKeys, readVersions: column<Version>(reads, 1), readPartitions, writeKeys, writeValues: column<Value>(writes, 1), writePartitions,
-    partitions: distinct(ranges.length === 0 ? ofKeys : ofKeys.concat(partitionsIn(ranges))), others, ranges, dueMs, writeOffsets,
+    partitions: ranges.length === 0 ? ofKeys : withPartitionsOf(ranges, ofKeys), others, ranges, dueMs, writeOffsets,
   };
 }
 
@@ -124,14 +124,6 @@ function rangesOf(flat: readonly (Key | number)[]): ListedRange[] {
     ranges.push({ from, to, first, end, at });
   }
   return ranges;
-}
-
-function partitionsIn(ranges: readonly KeyRange[]): number[] {
-  const partitions: number[] = [];
-  for (const { first, end } of ranges.toSorted((a, b) => a.first - b.first)) {
-    for (let partition = Math.max(first, (partitions.at(-1) ?? -1) + 1); partition < end; partition++) partitions.push(partition);
-  }
-  return partitions;
 }
 
 /** Made at its size: an array that is pushed to has room for 17, and most bodies have one key or two. */

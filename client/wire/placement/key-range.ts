@@ -48,3 +48,14 @@ export function rangeOfKeys(keys: readonly Key[], partitionOfKey: (key: Key) => 
 export function contains({ from, to, first, end, only }: KeyRange, key: Key, partition: number): boolean {
   return partition >= first && partition < end && key >= from && key < to && (only === undefined || only.has(key));
 }
+
+/** The given distinct partitions, followed by the others that the ranges cover. Most ranges cover all, so none is visited twice. */
+export function withPartitionsOf(ranges: readonly KeyRange[], given: readonly number[]): number[] {
+  const partitions = [...given];
+  const known = new Set(given);
+  let next = 0;
+  for (const { first, end } of ranges.toSorted((a, b) => a.first - b.first)) {
+    for (next = Math.max(next, first); next < end; next++) if (!known.has(next)) partitions.push(next);
+  }
+  return partitions;
+}
