@@ -22,7 +22,9 @@ export type Product = typeof import('../../client/database.ts') &
 
 /** The modules of a built checkout, 0.4.0 or later. */
 export async function productIn(directory: string): Promise<Product> {
-  const client = ['database', 'options', 'connection/routing', 'keys/space', 'wire/real-clock'].map((name) => `client/${name}.js`);
+  const client = ['database', 'options', 'connection/routing', 'keys/space', 'wire/real-clock'].map(
+    (name) => `client/${name}.js`,
+  );
   const node = ['config', 'node', 'runtime/lmdb-table', 'runtime/real-disk', 'store/digests', 'store/store'].map(
     (name) => `node/${name}.js`,
   );

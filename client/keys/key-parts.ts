@@ -86,10 +86,15 @@ function endOfAscii(encoded: EncodedKey, at: number): number {
 
 /** To preserve order, the encoding flips the sign bit of positive numbers and all bits of negative ones. */
 function doubleAt(encoded: EncodedKey, at: number): number {
-  const flipped = codeAt(encoded, at) < 0x80 ? 0xff : 0;
-  double.setUint8(0, codeAt(encoded, at) ^ (flipped | 0x80));
-  for (let i = 1; i < 8; i++) double.setUint8(i, codeAt(encoded, at + i) ^ flipped);
+  const high = wordAt(encoded, at);
+  const flipped = high < 0 ? 0 : -1;
+  double.setInt32(0, high ^ (flipped | (1 << 31)));
+  double.setInt32(4, wordAt(encoded, at + 4) ^ flipped);
   return double.getFloat64(0);
+}
+
+function wordAt(text: string, at: number): number {
+  return (codeAt(text, at) << 24) | (codeAt(text, at + 1) << 16) | (codeAt(text, at + 2) << 8) | codeAt(text, at + 3);
 }
 
 function rarePart(encoded: EncodedKey, at: number, end: number): PlainPart {

@@ -82,8 +82,9 @@ function writePart(at: number, part: unknown, position: number, key: Key): numbe
   }
   if (typeof part === 'bigint') return writeEncoded(at, encodeBigint(part, position, key));
   if (typeof part === 'boolean') return writeEncoded(at, binary(pack([part])));
-  if (types.isUint8Array(part)) return writeBytes(at, partCode.bytes, part);
-  throw unsupported(key, position, typeName(part));
+  if (!types.isUint8Array(part)) throw unsupported(key, position, typeName(part));
+  if (part.length > limits.keyBytesMax) throw tooLarge(key, at + part.length + 2);
+  return writeBytes(at, partCode.bytes, part);
 }
 
 function writeEncoded(at: number, encoded: string): number {

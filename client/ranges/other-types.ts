@@ -33,6 +33,9 @@ function otherTypesOf([side, bound]: Selection['bounds'][number], { range }: Sel
   if (isFeatureKey(bound)) return found;
   const after = (at: number): number => (bound.charCodeAt(at) === partCode.end ? at + 1 : endOfPart(bound, at));
   for (let at = after(bound.charCodeAt(0) === partCode.nested ? 1 : 0); at < bound.length; at = after(at)) {
+    // Usually both ends of the range agree up to this part's type, and so do all keys between them.
+    const typed = bound.slice(0, at + 1);
+    if (range.from.slice(0, at + 1) === typed && range.to.slice(0, at + 1) === typed) continue;
     const type = partTypeAt(bound, at);
     if (type === undefined || sentinels.has(bound.slice(at, after(at)))) continue;
     const head = bound.slice(0, at);

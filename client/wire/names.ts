@@ -11,8 +11,10 @@ const encoded = new Uint8Array(slots * (1 + nameBytesMax));
 
 /** Precondition: `length <= nameBytesMax`. */
 export function nameAt(bytes: Buffer, start: number, length: number): string {
-  let slot = 0;
-  for (let i = 0; i < length; i++) slot = (37 * slot + bytes[start + i]!) & (slots - 1);
+  if (length === 0) return '';
+  // Three of the bytes tell nearly all names apart. Names that share a slot are only decoded again.
+  const slot =
+    (length + 31 * bytes[start]! + 73 * bytes[start + (length >> 1)]! + 151 * bytes[start + length - 1]!) & (slots - 1);
   const at = slot * (1 + nameBytesMax);
   let same = 0;
   while (same < length && encoded[at + 1 + same] === bytes[start + same]) same++;

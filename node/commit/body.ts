@@ -138,7 +138,8 @@ function column<T>(pairs: readonly unknown[], at: 0 | 1): T[] {
 export function distinct<T>(items: T[]): T[] {
   let isDistinct = items.length <= 8;
   for (let i = 1; isDistinct && i < items.length; i++) isDistinct = items.indexOf(items[i] as T) === i;
-  return isDistinct ? items : [...new Set(items)];
+  if (isDistinct) return items;
+  return items.length <= 64 ? items.filter((item, i) => items.indexOf(item) === i) : [...new Set(items)];
 }
 
 /** `[...map].flat()` is many times slower. */

@@ -239,6 +239,7 @@ export class Topology {
 
   /** The distinct groups of these partitions, in the order of their first appearance. */
   groupsOf(partitions: readonly number[]): Group[] {
+    if (this.#soleGroup !== null && partitions.length > 0) return [this.#soleGroup];
     const groups: Group[] = [];
     for (const partition of partitions) {
       const group = this.groupOf(partition);

@@ -68,8 +68,9 @@ export class Overlay {
     return this.#active.entries.get(key) ?? this.#frozen?.entries.get(key);
   }
 
-  getActive(key: Key): OverlayEntry | undefined {
-    return this.#active.entries.get(key);
+  /** Precondition: `get` returns this entry. */
+  isActive({ key }: OverlayEntry): boolean {
+    return this.#frozen === null || this.#active.entries.has(key);
   }
 
   /** `entry.base*` must be that of the entry it replaces in the active generation, if there is one. */

@@ -160,6 +160,7 @@ export const metadataBounds = [Buffer.from([prefix.meta]), Buffer.from([prefix.m
 export const ownerBounds = [Buffer.from([prefix.owner]), Buffer.from([prefix.owner + 1])] as const;
 
 const checksumBytes = 4;
+const noBytes = Buffer.alloc(0);
 const fresh: Allocate = (bytes) => Buffer.allocUnsafe(bytes);
 
 /** What to write for a row that is no data. */
@@ -172,7 +173,8 @@ export function bookkeepingPut(key: Buffer, value: Uint8Array, allocate = fresh)
 
 /** The value of a row that is no data. Throws StoreError 'corrupt-table' unless every bit is as it was written. */
 export function bookkeepingValue(key: Buffer, row: Buffer): Buffer {
-  const value = row.subarray(checksumBytes);
+  // Most rows of the key index have only a checksum.
+  const value = row.length === checksumBytes ? noBytes : row.subarray(checksumBytes);
   if (row.length >= checksumBytes && row.readUInt32LE(0) === checksumOfRow(key, value)) return value;
   throw new StoreError('corrupt-table', `the row ${key.toString('hex')} (hex) of the data table does not match its checksum. ${replaceNode}`, { row: key.toString('hex') });
 }

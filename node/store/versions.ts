@@ -260,7 +260,7 @@ export class Versions {
     const was = covered !== undefined || before === absent ? none : itemOf(key, before.version, before.checksum, before.tombstone);
     const wasA = covered?.itemA ?? was.a;
     const wasB = covered?.itemB ?? was.b;
-    const active = covered === undefined ? undefined : this.overlay.getActive(key);
+    const active = covered !== undefined && this.overlay.isActive(covered) ? covered : undefined;
     const baseA = active?.baseA ?? wasA;
     const baseB = active?.baseB ?? wasB;
     const baseIsTombstone = active?.baseIsTombstone ?? isTombstone(before);

@@ -36,6 +36,23 @@ describe('the benchmarks', () => {
     expect(readFileSync(path.join(out, 'protocols.svg'), 'utf8')).toMatch(/^<svg/);
   });
 
+  it('order-entry: pass the audits of every target', async () => {
+    const { code, output } = await bench('order-entry', '--items', '100', '--warehouses', '1', '--rounds', '1', '--seconds', '1', '--warm-up', '0', '--out', directory);
+    expect(code, output).toBe(0);
+    expect(output).toContain('All that was acknowledged is there.');
+  });
+
+  it('instructions: count the same twice', async () => {
+    const count = async (): Promise<number> => {
+      const { code, errors } = await bench('instructions', '--workload', 'put', '--out', directory);
+      expect(code, errors).toBe(0);
+      return (JSON.parse(readFileSync(path.join(directory, 'instructions.json'), 'utf8')) as { results: [{ instructions: number }] }).results[0].instructions;
+    };
+    const [first, second] = [await count(), await count()];
+    expect(first).toBeGreaterThan(100_000);
+    expect(Math.abs(second / first - 1)).toBeLessThan(0.01);
+  });
+
   it('measure an open loop of several processes without a command', async () => {
     const { code, output } = await bench('--workload', 'ycsb-d,hot-call', '--rate', '50', '--seconds', '1', '--rounds', '1', '--warm-seconds', '0', '--clients', '2', '--keys', '50', '--out', path.join(directory, 'figures'));
     expect(code).toBe(0);

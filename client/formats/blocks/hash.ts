@@ -67,7 +67,7 @@ function stageRow(row: RowInBlock, checksum: number): number {
 
 function viewOf(bytes: Uint8Array, length: number): DataView {
   if (length > scratchBytes) return new DataView(bytes.buffer, bytes.byteOffset, length);
-  copied.set(bytes);
+  if (length > 0) copied.set(bytes);
   return copiedFields;
 }
 

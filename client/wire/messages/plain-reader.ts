@@ -12,14 +12,13 @@ import { nameAt, nameBytesMax } from '../names.ts';
 export class BadEncoding extends Error {}
 
 /**
- * Byte strings in the result are views of the input. `valuesMax` bounds containers and their contents alike, and so the
+ * Byte strings in the result are views of the input, of its class. `valuesMax` bounds containers and their contents alike, and so the
  * time and memory of decoding.
  *
  * @throws BadEncoding, and nothing else.
  */
 export function readPlain(bytes: Uint8Array, valuesMax: number): unknown {
-  const buffer = bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  const reader = new PlainReader(buffer, valuesMax);
+  const reader = new PlainReader(bytes, valuesMax);
   const value = reader.read(0);
   reader.finish();
   return value;
@@ -31,13 +30,15 @@ const keyBytes = Buffer.alloc(256);
 const firstNameByte = 0x30;
 
 class PlainReader {
+  readonly #input: Uint8Array;
   readonly #bytes: Buffer;
   readonly #valuesMax: number;
   #values = 1;
   #at = 0;
 
-  constructor(bytes: Buffer, valuesMax: number) {
-    this.#bytes = bytes;
+  constructor(input: Uint8Array, valuesMax: number) {
+    this.#input = input;
+    this.#bytes = input instanceof Buffer ? input : Buffer.from(input.buffer, input.byteOffset, input.length);
     this.#valuesMax = valuesMax;
   }
 
@@ -47,7 +48,8 @@ class PlainReader {
 
   read(depth: number): unknown {
     const token = this.#bytes[this.#skip(1)]!;
-    return token < 0x80 ? token : this.#after(token, depth);
+    if (token < 0x80) return token;
+    return token === 0xc0 ? null : this.#after(token, depth);
   }
 
   /** The tokens of a type are consecutive, and each doubles the width of the number or length that follows. */
@@ -55,10 +57,9 @@ class PlainReader {
     if (token < 0x90) return this.#object(token - 0x80, depth);
     if (token < 0xa0) return this.#array(token - 0x90, depth);
     if (token < 0xc0) return this.#string(token - 0xa0);
-    if (token === 0xc0) return null;
     if (token === 0xc1) throw new BadEncoding('a byte that begins no value');
     if (token < 0xc4) return token === 0xc3;
-    if (token < 0xc7) return this.#bytes.subarray(this.#skip(this.#uint(1 << (token - 0xc4))), this.#at);
+    if (token < 0xc7) return this.#input.subarray(this.#skip(this.#uint(1 << (token - 0xc4))), this.#at);
     if (token < 0xca) throw new BadEncoding('an extension type');
     if (token === 0xca) return this.#bytes.readFloatBE(this.#skip(4));
     if (token === 0xcb) return this.#double();
@@ -83,9 +84,9 @@ class PlainReader {
 
   #uint(width: number): number {
     const start = this.#skip(width);
-    let number = 0;
-    for (let i = 0; i < width; i++) number = (number << 8) | this.#bytes[start + i]!;
-    return number >>> 0;
+    const bytes = this.#bytes;
+    if (width === 4) return wordAt(bytes, start) >>> 0;
+    return width === 1 ? bytes[start]! : (bytes[start]! << 8) | bytes[start + 1]!;
   }
 
   #int(width: number): number {
@@ -93,8 +94,9 @@ class PlainReader {
   }
 
   #double(): number {
-    float.setUint32(0, this.#uint(4));
-    float.setUint32(4, this.#uint(4));
+    const start = this.#skip(8);
+    float.setInt32(0, wordAt(this.#bytes, start));
+    float.setInt32(4, wordAt(this.#bytes, start + 4));
     return float.getFloat64(0);
   }
 
@@ -131,6 +133,10 @@ class PlainReader {
     if (depth >= limits.nestingMax) throw new BadEncoding(`more than ${limits.nestingMax} levels of nesting`);
     if ((this.#values += values) > this.#valuesMax) throw new BadEncoding(`more than ${this.#valuesMax} values`);
   }
+}
+
+function wordAt(bytes: Buffer, at: number): number {
+  return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
 }
 
 /** V8 decodes UTF-8 slowly unless it is ASCII, which a key with a number never is. Null for characters above U+00FF. */

@@ -26,7 +26,7 @@ export interface ReplicaMemory {
 }
 
 export function assertMayEnter(memory: ReplicaMemory, topology: Views, record: TransactionRecord): void {
-  const [kind, node, incarnation, number] = record;
+  const { 0: kind, 1: node, 2: incarnation, 3: number } = record;
   const id = { node, incarnation, number };
   const known = memory.find(id);
   if (known === undefined) {

@@ -57,7 +57,7 @@ export interface OwnVote {
   readonly onlyIn: OnlyIn;
 }
 
-export function readPrepared([, , , , epoch, protocol, timestamp, body, onlyIn]: Prepared): OwnVote {
+export function readPrepared({ 4: epoch, 5: protocol, 6: timestamp, 7: body, 8: onlyIn }: Prepared): OwnVote {
   return { epoch, protocol, timestamp, body, onlyIn };
 }
 
@@ -75,7 +75,7 @@ export function readAccepted([, , , , round, proposer, decision]: AcceptedRecord
   return { ballot: { round, proposer }, decision };
 }
 
-export function readOutcome([, , , , decision, body, others = [], isOrdered]: Outcome) {
+export function readOutcome({ 4: decision, 5: body, 6: others = [], 7: isOrdered }: Outcome) {
   return { decision, body, others, isOrdered: isOrdered === 1 };
 }
 

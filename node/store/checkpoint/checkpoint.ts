@@ -121,7 +121,7 @@ function* slicesOf(parts: CheckpointParts, frozen: Generation, state: readonly [
   const { journal, syncState, versions: { tombstones }, sliceKeys } = parts;
   const removed: OverlayEntry[][] = [];
   let slice = emptySlice();
-  for (const place of Int32Array.from(frozen.keysOf.keys()).sort()) {
+  for (const place of new Int32Array([...frozen.keysOf.keys()]).sort()) {
     const [written, gone] = entriesOf(frozen, place);
     if (gone.length > 0) removed.push(gone);
     slice = yield* addBranch(parts, slice, written);

@@ -6,7 +6,7 @@
  * A block has one array per field, so a change leaves no object for the garbage collector to move. Values are not kept.
  */
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
-import { markerOf, markers, noteOf, type Note } from './note.ts';
+import { markerOf, markers, type Note } from './note.ts';
 import { firstWhere } from './sorted.ts';
 
 export interface KeyBounds {
@@ -75,8 +75,8 @@ export class ChangeLog {
         block.byKey = keys.map((_, place) => place).sort((a, b) => ((keys[a] as Key) < (keys[b] as Key) ? -1 : 1));
       const first = firstAfter(versions, since);
       const places = bounds === undefined ? null : within(block, bounds);
-      if (places === null) for (let place = first; place < keys.length; place++) yield changeAt(block, place);
-      else for (const place of places) if (place >= first) yield changeAt(block, place);
+      if (places === null) for (let place = first; place < keys.length; place++) yield new Change(block, place);
+      else for (const place of places) if (place >= first) yield new Change(block, place);
     }
   }
 
@@ -93,15 +93,21 @@ function latestOf({ versions }: Block): Version {
   return versions[versions.length - 1] as Version;
 }
 
-function changeAt({ keys, versions, tags }: Block, place: number): Note {
-  const tag = tags[place] as number;
-  return noteOf(
-    keys[place] as Key,
-    tag >>> markerBits,
-    versions[place] as Version,
-    0,
-    markers[tag & ((1 << markerBits) - 1)],
-  );
+/** A checkpoint makes one for each write. V8 would create an object literal with these fields on its slow path. */
+class Change implements Note {
+  readonly key: Key;
+  readonly partition: number;
+  readonly version: Version;
+  readonly until = 0;
+  readonly value: Note['value'];
+
+  constructor({ keys, versions, tags }: Block, place: number) {
+    const tag = tags[place] as number;
+    this.key = keys[place] as Key;
+    this.partition = tag >>> markerBits;
+    this.version = versions[place] as Version;
+    this.value = markers[tag & ((1 << markerBits) - 1)];
+  }
 }
 
 /** The positions to read, in order, or null for all. */

@@ -21,11 +21,6 @@ export interface Note {
   readonly value: Value | typeof EXPIRED | undefined;
 }
 
-/** A literal with the constant `until: 0` would take V8's slow path, because other notes have a double there. */
-export function noteOf(key: Key, partition: number, version: Version, until: Version, value: Note['value']): Note {
-  return { key, partition, version, until, value };
-}
-
 /** A history transfer reads millions of notes, and Buffer's own accessors are several times slower than a DataView. */
 export interface Packed {
   readonly bytes: Buffer;

@@ -247,7 +247,8 @@ export class Journal {
 /** The size of a record in MessagePack, a little too much rather than too little. */
 function estimateBytes(record: JournalRecord): number {
   let bytes = 3;
-  for (const field of record) {
+  for (let i = 0; i < record.length; i++) {
+    const field = record[i];
     if (typeof field === 'number' || field === null || field === undefined) bytes += 9;
     else if (typeof field === 'string') bytes += 5 + 3 * field.length;
     else if (field instanceof Uint8Array) bytes += 5 + field.length;

@@ -58,6 +58,26 @@ describe('encodeKey', () => {
     }), inputsFor('keys'));
   });
 
+  it('encodes or refuses a part of any type that ends near the limit', () => {
+    fc.assert(fc.property(part, fc.integer({ min: -2, max: 12 }), (last, surplus) => {
+      const tail = encodeKey([last]);
+      const filler = 'k'.repeat(limits.keyBytesMax - 2 - tail.length + surplus);
+      const result = surplus > 0 ? errorOf([filler.slice(12), filler.slice(0, 10), last]).details['actual'] : encodeKey([filler, last]);
+      expect(result).toBe(surplus > 0 ? limits.keyBytesMax + surplus : `\x02${filler}\0${tail}`);
+    }), inputsFor('keys'));
+  });
+
+  it('encodes strings, bytes and families as the library does', () => {
+    fc.assert(fc.property(text, bytes.map((each) => Buffer.from(each)), (a, b) => {
+      expect(encodeKey([[b, a], a, b])).toBe(pack([[b, a], a, b]).toString('latin1'));
+    }), inputsFor('keys'));
+  });
+
+  it('is not disturbed by a getter that encodes another key', () => {
+    const lazy = Object.defineProperty(['first', ''], 1, { get: () => String(encodeKey('other').length) });
+    expect(decodeKey(encodeKey(lazy))).toEqual(['first', '7']);
+  });
+
   it('keeps the documented order, within a type and across types', () => {
     fc.assert(fc.property(key, key, (a, b) => {
       expect(sign(encodeKey(a), encodeKey(b))).toBe(Math.sign(compareTuples(tupleOf(a).map(withoutNegativeZero), tupleOf(b).map(withoutNegativeZero))));
