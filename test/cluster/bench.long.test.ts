@@ -38,14 +38,14 @@ describe('the benchmarks', () => {
 
   it('order-entry: pass the audits of every target', async () => {
     const { code, output } = await bench('order-entry', '--items', '100', '--warehouses', '1', '--rounds', '1', '--seconds', '1', '--warm-up', '0', '--out', directory);
-    expect(code, output).toBe(0);
     expect(output).toContain('All that was acknowledged is there.');
+    expect(code).toBe(0);
   });
 
   it('instructions: count the same twice', async () => {
     const count = async (): Promise<number> => {
       const { code, errors } = await bench('instructions', '--workload', 'put', '--out', directory);
-      expect(code, errors).toBe(0);
+      expect(code, `${errors}`).toBe(0);
       return (JSON.parse(readFileSync(path.join(directory, 'instructions.json'), 'utf8')) as { results: [{ instructions: number }] }).results[0].instructions;
     };
     const [first, second] = [await count(), await count()];
