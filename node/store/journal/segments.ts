@@ -47,6 +47,7 @@ export class Segments {
   readonly #spares: Spare[] = [];
   /** Files that are to be removed, as soon as the disk lets us. */
   readonly #doomed = new Set<string>();
+  #isClosed = false;
   #sequence: number;
   /** No file ever had this number or a higher one. */
   #free: number;
@@ -131,11 +132,13 @@ export class Segments {
    */
   write(block: Uint8Array, done: (error?: Error) => void): void {
     const end = this.#offset + block.length;
+    const passesMiddle = 2 * this.#offset < this.#segmentBytes && 2 * end >= this.#segmentBytes;
     (this.#current as { log: LogFile }).log.write(this.#offset, [block], (error) => {
       if (error === undefined) this.#offset = end;
+      // Not before the write, which may itself wait for a file to fill.
+      if (passesMiddle && error === undefined) this.#prepareSpare();
       done(error);
     });
-    if (2 * this.#offset < this.#segmentBytes && 2 * end >= this.#segmentBytes) this.#prepareSpare();
   }
 
   /** The last write failed: nothing is written to this file any more. */
@@ -178,13 +181,14 @@ export class Segments {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#current?.log.close();
     this.#spares[0]?.log?.close();
   }
 
   /** On a slow disk, filling a file takes seconds. If that began only when it is needed, all replicas would stop voting together. */
   #prepareSpare(): void {
-    if (this.#spares.length > 0 || this.#doomed.size > 0) return;
+    if (this.#isClosed || this.#spares.length > 0 || this.#doomed.size > 0) return;
     const [sequence, fileBytes] = [this.#free++, this.#segmentBytes];
     try {
       this.#spares.push({ sequence, fileBytes, log: this.#disk.openLog(segmentName(sequence), fileBytes) });
