@@ -29,7 +29,9 @@ export function needsDeciders({ members, replicationFactor }: View): boolean {
 
 /** An odd number of partitions, from the groups that survive the most failures and overlap the least. */
 export function decidersFor(view: FullView, isHealthy: (id: string) => boolean = () => true): number[] {
-  if (!needsDeciders(view)) return [partitionOf(viewKey, view.partitions)];
+  // A single replica forgets its register if it is restored. `mayBeBehind` guards against that for this partition only.
+  const mayForget = groupsIn(view).some(({ length }) => length === 1);
+  if (!needsDeciders(view) || mayForget) return [partitionOf(viewKey, view.partitions)];
   const machines = new Map(view.members.map((member) => [member.id, machineOf(member)]));
   // A shared pair of members or machines breaks both groups, so it weighs more than two single ones.
   const overlapOf = (one: Ids, other: Ids): number =>

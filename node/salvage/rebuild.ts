@@ -16,6 +16,7 @@ import { without } from '../../client/wire/without.ts';
 import type { Member } from '../../client/wire/placement/view.ts';
 import type { ClusterConfig } from '../config.ts';
 import { Topology } from '../membership/topology.ts';
+import { decidersFor } from '../moves/deciders.ts';
 import { levelOfLists } from '../store/identity/stored-placement.ts';
 import { newTimeline, timelineKey } from '../store/identity/stored-timeline.ts';
 import { newStoreId } from '../store/meta.ts';
@@ -95,7 +96,9 @@ function viewAfterRecovery(former: FullView, targets: ReadonlyMap<string, Offlin
   const left = former.members.filter(({ id }) => !targets.has(id)).map(({ id }) => ({ id, epoch }));
   const replicas = listOf(members, groupsIn(homeOf(former)));
   const history = { proposedAt: epoch, needed: epoch, change: null, moves: [], gone: [...former.gone, ...left] };
-  return withHome({ ...former, ...history, epoch, members, replicas }, homeOf(former));
+  const view = withHome({ ...former, ...history, epoch, members, replicas }, homeOf(former));
+  // The former deciders were selected for a cluster with failed members, and may be a single group.
+  return former.deciders === undefined ? view : { ...view, deciders: decidersFor(view) };
 }
 
 class Merge {

@@ -7,6 +7,7 @@ import { RealDisk } from '../../node/runtime/real-disk.ts';
 import { markLost } from '../../node/store/meta.ts';
 import { untilCaughtUp } from './caught-up.ts';
 import { eventually, untilWhole, useClusters } from './harness.ts';
+import { untilView } from './members/machines.ts';
 
 const makeCluster = useClusters();
 const config = { partitions: 16, store: { journalSegmentBytes: 9 * 1_024 * 1_024 } };
@@ -17,8 +18,8 @@ async function open(cluster) {
   return db;
 }
 
-async function start(nodes = 3) {
-  const cluster = await makeCluster({ nodes, config });
+async function start(nodes = 3, more = {}) {
+  const cluster = await makeCluster({ nodes, config: { ...config, ...more } });
   await cluster.start();
   const db = await open(cluster);
   await untilWhole(db);
@@ -130,4 +131,36 @@ it('merges replicas that are all out of sync, and finishes an interrupted switch
   });
   await cluster.start();
   expect([await db.get('without n1'), await db.get('deleted')]).toEqual([1, undefined]);
+});
+
+it('five nodes get new deciders from a recovery during an evacuation, and change their view after a restore', async () => {
+  const { cluster, db, at } = await start(5, { healing: { replaceAfterMs: 1_000, diskPercentMax: 100 } });
+  await db.set('kept', 1);
+  await untilCaughtUp(db);
+  await eventually('deciders have taken over', async () =>
+    (await db.status()).every(({ membership }) => membership.deciders),
+  );
+  await Promise.all(['n1', 'n2'].map((id) => cluster.node(id).kill()));
+  await untilView(db, 'an evacuation has begun', ({ deciders }) => deciders?.length < 5);
+  await cluster.stop();
+  for (const id of ['n1', 'n2']) rmSync(at(id), { recursive: true });
+  expect(await cluster.dtp('recover-majority', '--accept-loss')).toMatchObject({ code: 0 });
+  cluster.writeConfig({ ...config, healing: { replaceAfterMs: 0 } });
+  await cluster.start();
+  const after = await open(cluster);
+  await untilWhole(after);
+  expect((await after.members()).view.deciders).toHaveLength(5);
+
+  const reweigh = async (weight) => {
+    const { view } = await after.changeMembers({ weights: { n1: weight } });
+    await untilView(after, 'the change is done', ({ epoch, change }) => epoch > view.epoch && change === null);
+  };
+  expect(await cluster.dtp('checkpoint', 'early', '--all')).toMatchObject({ code: 0 });
+  await reweigh(2);
+  await cluster.node('n3').kill();
+  expect(await cluster.dtp('restore', '--node', 'n3', '--from', 'early')).toMatchObject({ code: 0 });
+  await cluster.start();
+  await untilCaughtUp(after);
+  await reweigh(1);
+  expect(await after.get('kept')).toBe(1);
 });

@@ -6,6 +6,7 @@ import { Tag } from '../../../client/wire/messages/messages.ts';
 import { firstDecidersKeyOf } from '../../../client/wire/placement/decider-keys.ts';
 import { decodeView } from '../../../client/wire/placement/full-view-codec.ts';
 import { fullViewOf, groupsIn, viewKey } from '../../../client/wire/placement/full-view.ts';
+import { partitionOf } from '../../../client/wire/placement/placement.ts';
 import { firstListOf, withFirstList } from '../../../node/membership/chain.ts';
 import { Topology } from '../../../node/membership/topology.ts';
 import { decidersFor } from '../../../node/moves/deciders.ts';
@@ -166,4 +167,9 @@ it.each([
     const lost = groups.filter((group) => group.includes(one) && group.includes(other));
     expect(2 * lost.length).toBeLessThan(groups.length);
   }
+});
+
+it('the partition of the view’s key decides alone while a group has a single replica', () => {
+  const growing = { ...first, replicas: { groups: [[0], [1, 2], [2, 3], [3, 4]], groupOf: [0, 1, 2, 3] } };
+  expect(decidersFor(growing)).toEqual([partitionOf(viewKey, 4)]);
 });
