@@ -9,7 +9,7 @@ import type { Key } from '../keys/keys.ts';
 import type { Survey } from '../wire/messages/survey.ts';
 import { healingIn, healingProblems, unevenShares } from './healing.ts';
 import { isRunning, type NodeReport } from './node-report.ts';
-import { describeBlocked, describeGaps, describeOutOfSync, diskFaultOf, isRefusing } from './node-text.ts';
+import { describeBlocked, describeGaps, describeOutOfSync, dig, diskFaultOf, isRefusing } from './node-text.ts';
 import { noticesOf } from './notices.ts';
 import { plural, run, type ClusterProblem } from './problem.ts';
 import type { IsCut, ReplicaGroups } from './replicas.ts';
@@ -151,15 +151,20 @@ function* nodeItems(state: ClusterState): Generator<ClusterProblem> {
       const effect = isRefusing(node)
         ? effectOnCallers(state)
         : 'It votes only while its memory and journal have room.';
+      const isStalled = dig(node, ['disk', 'state']) === 'stalled';
+      const advice = isStalled
+        ? 'The disk is overloaded or hangs. Reduce the writes or repair it'
+        : 'Free some space or repair the disk';
       yield {
         id: 'disk-rejects-writes',
         level: 'critical',
-        title: `The disk of ${node.id} rejects writes`,
-        meaning: `${effect} Free some space or repair the disk; the node needs no restart.`,
+        title: `The disk of ${node.id} ${isStalled ? 'has stalled' : 'rejects writes'}`,
+        meaning: `${effect} ${advice}; the node needs no restart.`,
         details: [
           `${node.id} ${isRefusing(node) ? 'does not vote' : 'continues as long as its memory and its journal have room'}: ${fault}`,
         ],
         ...disk,
+        ...(isStalled && { commands: [{ purpose: `See how busy the disk of ${node.id} is`, command: 'iostat -x 1' }] }),
       };
     } else if (freeBytes !== null && freeBytes < freeBytesMin) {
       const title = `${node.id} has only ${size(freeBytes)} of disk space left`;

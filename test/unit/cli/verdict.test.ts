@@ -19,3 +19,8 @@ it('prefers a critical problem to an earlier warning, and counts the others', ()
     /^red CRITICAL: The disk of n2 rejects writes\. .* See below for 1 more problem\.$/,
   );
 });
+
+it('tells a stalled disk from one that rejects writes', () => {
+  const stalled = { disk: { state: 'stalled', part: 'journal', problem: 'a write has not ended', forMs: 1 } };
+  expect(verdictOf(node('n1', stalled))).toMatch(/The disk of n1 has stalled\..* overloaded or hangs/);
+});
