@@ -1,7 +1,7 @@
 /** A change request evaluated against a view: the proposal to send, and the data that it would move. */
 import { invalid, refuseUnknown } from '../options.ts';
 import { hasRegions, sharesMachines } from '../wire/placement/domains.ts';
-import { describeWait, hasEqualWeights } from '../wire/placement/circle.ts';
+import { adviceToWaiting, describeWait, hasEqualWeights } from '../wire/placement/circle.ts';
 import { groupsIn, shapeOf, type FullView, type Goal, type Shape } from '../wire/placement/full-view.ts';
 import { successorBy, usesMachines, usesRegions, type Proposal } from '../wire/placement/proposal.ts';
 import { withScheme } from '../wire/transport/scheme.ts';
@@ -89,7 +89,8 @@ function machineRemarks({ members }: Goal): string[] {
 function waitingRemarks(goal: Goal): string[] {
   const held = replicasByNode(groupsIn(goal));
   const idle = goal.placement === 'chain' ? goal.members.filter(({ id }) => !held.has(id)) : [];
-  return idle.flatMap((member) => describeWait(member, goal.members)).map((line) => `${line}.`);
+  const waits = idle.flatMap((member) => describeWait(member, goal.members)).map((line) => `${line}.`);
+  return waits.length === 0 ? [] : [...waits, `${adviceToWaiting}.`];
 }
 
 /** Returns why a chain is impossible, or null. If every node stores every partition, both placements are the same. */

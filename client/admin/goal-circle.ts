@@ -1,7 +1,7 @@
 /**
  * Computes the circular node order of a chain after a change. Neighbours stay adjacent, so most groups are unchanged.
  */
-import { domainKinds, domainOf, Spread } from '../wire/placement/domains.ts';
+import { domainKinds, domainOf, sharesMachines, Spread } from '../wire/placement/domains.ts';
 import { circleOf, spreadFaults } from '../wire/placement/circle.ts';
 import { groupsIn, type FullView, type Shape } from '../wire/placement/full-view.ts';
 import { homeOf } from '../wire/placement/stand-ins.ts';
@@ -16,7 +16,9 @@ import type { Member, PlacementKind } from '../wire/placement/view.ts';
 export function circleFor(view: FullView, shape: Shape): Member[] | null {
   const { members, replicationFactor } = shape;
   const whole = circleOfAll(view, shape);
-  if (whole !== null) return whole;
+  // Three nodes that get a fourth have no chain to lose, and may never get a sixth.
+  const mayWait = view.placement === 'chain' || sharesMachines(members);
+  if (whole !== null || !mayWait) return whole;
   const holders = new Set(groupsIn(homeOf(view)).flat());
   const spread = new Spread(members);
   const crowdingOf = ({ id }: Member): number =>

@@ -1,6 +1,6 @@
 /** What an operator can do for a better placement. The cluster does none of it unasked. */
 import { newestOf } from '../admin/status.ts';
-import { describeWait, fitsChain } from '../wire/placement/circle.ts';
+import { adviceToWaiting, describeWait, fitsChain } from '../wire/placement/circle.ts';
 import type { NodeReport } from './node-report.ts';
 import type { ReplicaGroups } from './replicas.ts';
 
@@ -13,8 +13,11 @@ export function placementAdvice(nodes: readonly NodeReport[], groups: ReplicaGro
   const { moves, evacuated = [], members: changing = {} } = newestOf(nodes) ?? {};
   if (moves !== null) return [];
   const settled = members.filter(({ id }) => !evacuated.includes(id) && changing[id] === undefined);
-  if (placement === 'chain')
-    return settled.filter(({ id }) => groups.shareOf(id) === 0).flatMap((member) => describeWait(member, members));
+  if (placement === 'chain') {
+    const idle = settled.filter(({ id }) => groups.shareOf(id) === 0);
+    const waits = idle.flatMap((member) => describeWait(member, members));
+    return waits.length === 0 ? [] : [...waits, adviceToWaiting];
+  }
   const { count } = groups;
   if (settled.length < members.length || count < groupsPerMemberMin * members.length || !fitsChain(view)) return [];
   return [

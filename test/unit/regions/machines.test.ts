@@ -95,11 +95,18 @@ it('three single joins to 21 nodes in three zones keep the chain, and copy littl
   expect(copies).toBeLessThanOrEqual(768);
 });
 
+it('three nodes in three zones use a fourth and a fifth at once', () => {
+  for (const join of [[inZone(3)], [inZone(3), inZone(4)]]) {
+    expect(planFor(zoned(3), { join }).nodes.filter((each) => each.after === 0)).toEqual([]);
+    expect(() => planFor(zoned(3), { join, placement: 'chain' })).toThrow('not possible');
+  }
+});
+
 it('the status names a waiting member, and advises a chain only if one is possible', () => {
   const adviceFor = (request) =>
     placementAdvice([{ epoch: 2, membership: { moves: null } }], groupsOf(after(planFor(zoned(9), request)))).join();
-  expect(adviceFor({ join: [inZone(9)] })).toBe(
-    'n10 waits without partitions until the other zones have as many members',
+  expect(adviceFor({ join: [inZone(9)] })).toMatch(
+    /^n10 waits without partitions until the other zones have as many members.*dtp change --placement ring/,
   );
   expect(adviceFor({ placement: 'ring' })).toMatch(/^A chain would have 9 replica groups instead of 2\d,/);
   expect(adviceFor({ placement: 'ring', join: [inZone(9)] })).toBe('');
