@@ -37,12 +37,13 @@ export class MemoryDisk implements Disk {
   }
 
   openLog(name: string, sizeBytes: number): LogFile {
-    const file = this.#logs.get(name) ?? Buffer.alloc(sizeBytes);
+    let file = this.#logs.get(name) ?? Buffer.alloc(sizeBytes);
     this.#logs.set(name, file);
     return {
-      write(position, chunks, done) {
+      write: (position, chunks, done) => {
         let at = position;
         for (const chunk of chunks) {
+          if (at + chunk.length > file.length) this.#logs.set(name, (file = Buffer.concat([file], at + chunk.length)));
           file.set(chunk, at);
           at += chunk.length;
         }

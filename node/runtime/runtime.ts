@@ -197,7 +197,7 @@ export interface KeptCopy {
 export interface LogFile {
   /**
    * Writes the chunks one after another from `position` on and makes them durable. At most one write is under way. The caller may
-   * change the chunks once it has ended.
+   * change the chunks once it has ended. A write beyond the end extends the file.
    */
   write(position: number, chunks: readonly Uint8Array[], done: (error?: Error) => void): void;
   /** Filling the file or a write has failed, so every further write would. */
