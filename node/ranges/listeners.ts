@@ -38,7 +38,10 @@ interface Listener extends KeyRange {
 /** With more new values than this, the listener gets no hints. */
 const hintsMax = 8;
 const checkIntervalMs = 500;
-/** The next scan has to pass the changes of other ranges. A long wait ends before they are so many that they delay it. */
+/**
+ * The next scan has to pass the changes of other ranges. A long wait ends before they are so many that they delay it, or
+ * so large that they push its starting point out of the history.
+ */
 const backlog = { changesMax: 5_000, waitMsMin: 1_000 } as const;
 
 export class Listeners {
@@ -79,12 +82,15 @@ export class Listeners {
     const now = this.#options.nowMs();
     if (now - this.#checkedAtMs < checkIntervalMs) return;
     this.#checkedAtMs = now;
+    if (this.#listeners.length === 0) return;
+    const { latest, endangeredUpTo } = this.#options.store.past.history;
     this.#listeners = this.#listeners.filter((listener) => {
-      const { sinceMs, untilMs, changesBefore } = listener;
+      const { since, sinceMs, untilMs, changesBefore } = listener;
       // The other node ends its wait at one of its own checks.
       if (now >= untilMs + checkIntervalMs) return false;
-      const isBehind = now - sinceMs >= backlog.waitMsMin && this.#changeCount - changesBefore > backlog.changesMax;
-      return !isBehind || now >= untilMs || !this.#notifies(listener, this.#options.store.past.history.latest);
+      if (now - sinceMs < backlog.waitMsMin || now >= untilMs) return true;
+      const isBehind = this.#changeCount - changesBefore > backlog.changesMax || since < endangeredUpTo;
+      return !isBehind || !this.#notifies(listener, latest);
     });
   }
 

@@ -146,6 +146,17 @@ describe('a resting watch', () => {
       await Promise.all([silent.close(), ended]);
     }));
 
+  it.each([0, 500_000])('stays within a history of %i bytes that a few large writes fill', (bytesMax) =>
+    simulate({ seed: 1, history: { bytesMax } }, async ({ db, sleep }) => {
+      const write = async () => {
+        for (let i = 0; i < 45; i++) await Promise.all([db.set('large', `${i}`.padEnd(60_000)), sleep(1_000)]);
+        await db.set(['quiet', 'k'], 1);
+      };
+      const [batch] = await Promise.all([db.watch(['quiet'], { heartbeatMs: Infinity }).next(), write()]);
+      expect(batch.value.changes[0].value).toBe(1);
+    }),
+  );
+
   it('is forgotten when its client has gone', () =>
     simulate({ seed: 1, nodes: 1 }, async ({ db, cluster, sleep }) => {
       const reader = await cluster.connect();

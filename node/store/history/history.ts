@@ -127,6 +127,12 @@ export class History {
     return this.#runs.reduce((bytes, run) => bytes + run.bytes, 0);
   }
 
+  /** The history up to this timestamp may soon be discarded for its size, because half of the limit is used from there on. */
+  get endangeredUpTo(): Version {
+    let bytes = 0;
+    return this.#runs.findLast((run) => (bytes += run.bytes) > this.bytesMax / 2)?.latest ?? 0;
+  }
+
   get pendingBytes(): number {
     return this.#active.bytes;
   }
