@@ -64,7 +64,7 @@ describe('the benchmarks', () => {
 
   it('cold: evict the tables of running nodes, and keep the limit on faults per turn', async () => {
     const { code, output } = await bench('cold', '--keys', '15000', '--reader', 'list,collection', '--out', directory);
-    expect(code, output).toBe(0);
+    expect(code, `${output}`).toBe(0);
   });
 
   it('release: compare two builds, with the delay on every hop', async () => {
