@@ -13,6 +13,8 @@ export interface Example {
   /** The number of its first line in the document. */
   readonly line: number;
   readonly code: string;
+  /** What the page says that it prints. Empty if the page does not say, or the block is marked `no-run`. */
+  readonly output: string;
 }
 
 export function documents(): string[] {
@@ -24,15 +26,18 @@ export function documents(): string[] {
   ];
 }
 
-/** The blocks that are marked as TypeScript or JavaScript, except the generated signatures. */
+/** The blocks that are marked as TypeScript or JavaScript, except generated signatures and excerpts of files. */
 export function examplesIn(document: string, text: string): Example[] {
-  return [...text.matchAll(/^```(?:ts|typescript|mts|js|javascript|mjs)\b(?! signature).*\n([^]*?)^```/gm)].map(
-    ({ 0: block, 1: code = '', index }) => {
-      const before = text.slice(0, index + block.indexOf('\n') + 1);
-      return { document, line: before.split('\n').length, code };
-    },
-  );
+  const blocks =
+    /^```(?:ts|typescript|mts|js|javascript|mjs)\b(?! signature| excerpt)(.*)\n([^]*?)^```(?:\n\n```text output\n([^]*?)^```)?/gm;
+  return [...text.matchAll(blocks)].map(({ 1: mark, 2: code = '', 3: outputBlock, index }) => {
+    const comments = [...code.matchAll(/console\.log\(.*\); +\/\/ (.*\n)/g)].map(([, line]) => line).join('');
+    const output = mark === ' no-run' ? '' : (outputBlock ?? comments);
+    return { document, line: text.slice(0, index).split('\n').length + 1, code, output };
+  });
 }
+
+export const hasDatabase = (code: string): boolean => /\b(const|let) (db|\{.*\bdb\b.*\})\b/.test(code);
 
 /** The packages of .ci/libraries, which only the integration tests have. */
 const libraries = ['@prisma/adapter-pg', '@prisma/client', 'knex', 'sequelize', 'typeorm'];
@@ -84,8 +89,7 @@ export function faultsOf(examples: readonly Example[]): string[] {
  * A fragment uses the `db` of earlier examples. It is declared on the first line, so that line numbers do not change.
  */
 function moduleOf(code: string): string {
-  const hasDatabase = /\b(const|let) (db|\{.*\bdb\b.*\})\b/.test(code);
-  return `${hasDatabase ? '' : `declare const db: import('dtp-cluster').Database; `}export {}; ${code}`;
+  return `${hasDatabase(code) ? '' : `declare const db: import('dtp-cluster').Database; `}export {}; ${code}`;
 }
 
 export function allExamples(): Example[] {
