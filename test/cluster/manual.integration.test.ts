@@ -98,12 +98,15 @@ it.each([...new Set(fragments.map(({ document }) => document))])(
   },
 );
 
+/** Times, random IDs and compressed sizes differ between runs. */
+const withoutVariables = (text: string): string => text.replace(/[\d-]+T[\d:.]+Z|[\da-f]{12,}|\d+ bytes/g, '…');
+
 it.each(sessions)('the commands in $document print what it says', async ({ text }) => {
   const command = /^\$ (.*\n)/gm;
   const script = [...text.matchAll(command)].map(([, line]) => line.replace('npx dtp', '"$0" "$1"')).join('');
   const dtp = path.join(root, 'dist/client/cli/main.js');
-  const { stdout } = await newProject().run('sh', '-c', `exec 2>&1\n${script}true`, process.execPath, dtp);
-  expect(stdout).toBe(text.replace(command, ''));
+  const { stdout } = await newProject().run('sh', '-ec', script, process.execPath, dtp);
+  expect(withoutVariables(stdout)).toBe(withoutVariables(text.replace(command, '')));
 });
 
 it('the first workflow continues after its crash', async () => {
