@@ -64,10 +64,10 @@ describe.each(['a directory', 'a cluster'])('on %s', (where) => {
   // A program must also work on the data that it left.
   const runs = where === 'a cluster' ? effort('runs of a recipe on a cluster') : 2;
 
-  it.each(programs)('the program in $document:$line prints what the page says', async ({ code, output }) => {
+  it.each(programs.map((each) => [each.code.split(/\s/)[1], each]))('%s prints what its page says', async (_, each) => {
     const project = newProject(location());
-    project.write('program.mjs', code);
-    for (let i = 0; i < runs; i++) expect(await project.node('program.mjs')).toBe(output);
+    project.write('program.mjs', each.code);
+    for (let i = 0; i < runs; i++) expect(await project.node('program.mjs')).toBe(each.output);
   });
 
   it('the example application prints what its guide says', async () => {
