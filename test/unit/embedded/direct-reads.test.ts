@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { callChannel } from '../../../client/connection/call-trace.ts';
 import { Router } from '../../../client/connection/routing.ts';
 import { Database } from '../../../client/database.ts';
@@ -9,7 +9,11 @@ import { settingsOf } from '../../../client/options.ts';
 import { embeddedUrl } from '../../../client/wire/embedded.ts';
 import { realEnvironment } from '../../../client/wire/real-environment.ts';
 import { readDirectly } from '../../../node/commit/reads/direct-reads.ts';
+import { Logins } from '../../../node/access/logins.ts';
+import { GuardedRuntime } from '../../../node/embedded/guarded-runtime.ts';
+import { HostedNode } from '../../../node/embedded/hosted-node.ts';
 import { attach } from '../../../node/embedded/memory.ts';
+import { PageCache } from '../../../node/runtime/page-cache.ts';
 import { slotOf } from '../../../node/store/hash.ts';
 import { dataKeyText } from '../../../node/store/rows.ts';
 import { closeStore, openStore, partitionOf } from '../store/helpers.ts';
@@ -99,6 +103,50 @@ describe('a get in the holder', () => {
     callChannel.subscribe(subscribers);
     onTestFinished(() => void callChannel.unsubscribe(subscribers));
     expect(await isDirect(() => db.get('key'))).toBe(false);
+  });
+});
+
+describe('a session in the holder', () => {
+  async function session() {
+    onTestFinished(() => void vi.restoreAllMocks());
+    const [hosted, connect] = [
+      vi.spyOn(HostedNode.prototype, 'connect'),
+      vi.spyOn(GuardedRuntime.prototype, 'connect'),
+    ];
+    await inMemory();
+    const connection = connect.mock.results.at(-1).value.other;
+    return { node: hosted.mock.contexts[0], runtime: connect.mock.contexts[0], read: () => connection.onRead('key') };
+  }
+
+  it('reads nothing directly from a cold table', async () => {
+    const { read } = await session();
+    expect(read()).not.toBeNull();
+    vi.spyOn(PageCache.prototype, 'isCold', 'get').mockReturnValue(true);
+    expect(read()).toBeNull();
+  });
+
+  it('reads nothing directly from within the node', async () => {
+    const { runtime, read } = await session();
+    let entry;
+    runtime.enter(() => (entry = read()));
+    expect(entry).toBeNull();
+    expect(read()).not.toBeNull();
+  });
+
+  it('reads nothing directly once the handover has begun', async () => {
+    const { node, read } = await session();
+    expect(read()).not.toBeNull();
+    node.stop();
+    expect(read()).toBeNull();
+  });
+
+  it('reads nothing directly for a client that has logged in', async () => {
+    vi.spyOn(Logins.prototype, 'judge').mockImplementation(({ identified, welcome }) => {
+      identified({ name: 'n1', by: 'node' });
+      return welcome();
+    });
+    const { read } = await session();
+    expect(read()).toBeNull();
   });
 });
 

@@ -11,6 +11,7 @@ import { attach } from '../../../node/embedded/memory.ts';
 import { invariant } from '../../../node/invariant.ts';
 import { TableDamaged } from '../../../node/runtime/runtime.ts';
 import { Store } from '../../../node/store/store.ts';
+import { Versions } from '../../../node/store/versions.ts';
 import { failureOf, patient } from './helpers.ts';
 
 /** As `open(':memory:')`, but with the modules that this test can reach. */
@@ -49,7 +50,9 @@ describe('a failed assertion', () => {
   it('that recurs makes calls reject with its cause, until it is gone', async () => {
     const { db } = await openOn();
     await db.set('key', 1);
-    const spy = vi.spyOn(Dispatch.prototype, 'ofClient').mockImplementation(violate);
+    // A direct read sends no message.
+    vi.spyOn(Versions.prototype, 'entryFound').mockImplementation(violate);
+    vi.spyOn(Dispatch.prototype, 'ofClient').mockImplementation(violate);
     const expected = {
       code: 'unavailable',
       details: { reason: 'internal' },
@@ -58,7 +61,7 @@ describe('a failed assertion', () => {
     };
     expect(await failureOf(db.get('key'))).toMatchObject(expected);
     expect(await failureOf(db.set('key', 2))).toMatchObject(expected);
-    spy.mockRestore();
+    vi.restoreAllMocks();
     expect(await vi.waitFor(() => db.get('key'), 60_000)).toBe(1);
   });
 });
@@ -89,9 +92,10 @@ describe('a disk', () => {
 
   it('with a damaged table makes calls reject', async () => {
     const { db } = await openOn();
-    vi.spyOn(Store.prototype, 'entry').mockImplementation(() => {
+    const damaged = () => {
       throw new TableDamaged('a page of the wrong type');
-    });
+    };
+    for (const method of ['entry', 'entryFound']) vi.spyOn(Versions.prototype, method).mockImplementation(damaged);
     expect(await failureOf(db.get('key'))).toMatchObject({ code: 'disk-failed', details: { reason: 'damaged' } });
   });
 });
