@@ -3,6 +3,7 @@
  * continue.
  */
 import type { Key } from '../../client/wire/messages/transaction.ts';
+import type { Put } from '../runtime/runtime.ts';
 import { fanout } from './digests.ts';
 
 /** The result of reading a branch. */
@@ -20,11 +21,18 @@ export interface Finding {
   readonly astray: readonly Buffer[];
 }
 
+export interface RepairStep extends Finding {
+  readonly puts: Put[];
+  /** Reads the step's rows again. */
+  readonly recheck: () => Finding;
+}
+
 export class BranchReading {
   /** The branch's index among all partitions. */
   readonly branch: number;
   /** The digests of the rows read so far, kept current with later writes. */
   readonly lanes = new BigUint64Array(2 * fanout);
+  tombstones = 0;
   last: { readonly slot: number; readonly key: Key } | null = null;
 
   constructor(branch: number) {
@@ -35,6 +43,7 @@ export class BranchReading {
   copy(): BranchReading {
     const copy = new BranchReading(this.branch);
     copy.lanes.set(this.lanes);
+    copy.tombstones = this.tombstones;
     copy.last = this.last;
     return copy;
   }
@@ -47,7 +56,8 @@ export class BranchReading {
     );
   }
 
-  add(leaf: number, a: bigint, b: bigint): void {
+  add(leaf: number, a: bigint, b: bigint, tombstones: number): void {
+    this.tombstones += tombstones;
     const lane = 2 * (leaf % fanout);
     this.lanes[lane] = (this.lanes[lane] as bigint) + a;
     this.lanes[lane + 1] = (this.lanes[lane + 1] as bigint) + b;

@@ -8,6 +8,7 @@
  * there can be relied on: then the node stops, and is to be replaced.
  */
 import type { Runtime } from '../runtime/runtime.ts';
+import type { RepairStep } from './branch-reading.ts';
 import type { SyncState } from './sync-state.ts';
 import { damagedTable } from './store-error.ts';
 import type { TableWriter } from './checkpoint/table-writer.ts';
@@ -34,6 +35,7 @@ export class Damage {
   /** How far the partition is that is being mended. */
   #partition = -1;
   #nextBranch = 0;
+  #isWithinBranch = false;
   #read: PeriodicRead | undefined;
   /** Rows that had gone astray when they were looked at first. */
   readonly #astray = new Set<string>();
@@ -98,6 +100,7 @@ export class Damage {
 
   #begin(): void {
     this.#nextBranch = 0;
+    this.#isWithinBranch = false;
     this.#foundDamage = false;
     this.#isToRepeat = false;
   }
@@ -111,10 +114,11 @@ export class Damage {
     const partition = this.#partition;
     const branch = this.#nextBranch;
     this.#read ??= versions().cold.periodic(() => this.tick());
-    const finding = this.#read(() => versions().mend(partition, branch), inOrder);
+    const finding = this.#read(() => versions().mend(partition, branch, rowsPerTurnMax, this.#isWithinBranch), inOrder);
     if (finding === waiting) return rowsPerTurnMax;
-    const { rows, damaged, puts, isTrue, astray } = finding;
-    this.#nextBranch++;
+    const { rows, damaged, puts, isTrue, astray, isPartial } = finding;
+    this.#isWithinBranch = isPartial;
+    if (!isPartial) this.#nextBranch++;
     this.#foundDamage ||= damaged.length > 0 || !isTrue;
     if (this.#nextBranch === versions().digests.branchesPerPartition) {
       this.#mended.set(partition, (this.#mended.get(partition) ?? 0) + Number(this.#foundDamage));
@@ -125,14 +129,15 @@ export class Damage {
       }
     }
     this.#judge({ astray });
-    if (puts.length > 0) table.write(puts, () => this.#checkGone(partition, branch, damaged));
+    if (puts.length > 0) table.write(puts, () => this.#checkGone(partition, finding));
     return rows;
   }
 
-  #checkGone(partition: number, branch: number, damaged: readonly Buffer[]): void {
+  #checkGone(partition: number, step: RepairStep): void {
+    const { damaged, recheck } = step;
     if (damaged.length === 0) return;
     const versions = this.#parts.versions();
-    const finding = versions.cold.read(() => versions.check(partition, branch), () => this.#checkGone(partition, branch, damaged), inOrder);
+    const finding = versions.cold.read(recheck, () => this.#checkGone(partition, step), inOrder);
     if (finding === waiting) return;
     const left = new Set(finding.damaged.map((at) => at.toString('hex')));
     if (damaged.some((at) => left.has(at.toString('hex')))) this.#stop('a row that was removed from it is still there', partition);

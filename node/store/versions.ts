@@ -12,7 +12,7 @@ import { invariant } from '../invariant.ts';
 import type { Allocate, Put, Table } from '../runtime/runtime.ts';
 import { AbsenceCheck, RowSum } from './absence.ts';
 import { LeafVersions } from './blocks/leaf-versions.ts';
-import { BranchReading, type Finding } from './branch-reading.ts';
+import { BranchReading, type Finding, type RepairStep } from './branch-reading.ts';
 import { DigestSnapshots } from './digest-snapshots.ts';
 import { branchBytes, depthFor, Digests, fanout } from './digests.ts';
 import { guardedRange } from './guarded-range.ts';
@@ -71,7 +71,9 @@ export class Versions {
   lacksFamily: (family: Key) => boolean = () => false;
   /** The partition whose tombstones are being counted anew. */
   #recount: Recount | null = null;
+  /** The unfinished branches of the scrub and of a repair. */
   #reading: BranchReading | null = null;
+  #mending: BranchReading | null = null;
   readonly #holdFamily: (partition: number) => Key;
   readonly #partitionOf: (key: Key) => number;
   readonly #damaged: (partition: number, error: Error) => void;
@@ -249,6 +251,7 @@ export class Versions {
     this.tombstones.countInTable(partition, rows.tombstones);
     this.snapshots.end(partition);
     if (this.#reading?.branch === this.#branchOf(partition, leaf)) this.#reading = null;
+    if (this.#mending?.branch === this.#branchOf(partition, leaf)) this.#mending = null;
   }
 
   /** Puts one version, or none, in the place of another; keeps account of it. */
@@ -271,8 +274,9 @@ export class Versions {
     this.digests.change(partition, leaf, itemA, itemB, wasA, wasB);
     this.newest.raise(partition, leaf, version);
     if (this.snapshots.isAnyKept) this.snapshots.changed(partition, version, itemA - wasA, itemB - wasB);
-    if (this.#reading?.hasPassed(branch, slot, key)) this.#reading.add(leaf, itemA - wasA, itemB - wasB);
     const more = Number(tombstone && version > 0) - Number(isTombstone(before));
+    if (this.#reading?.hasPassed(branch, slot, key)) this.#reading.add(leaf, itemA - wasA, itemB - wasB, more);
+    if (this.#mending?.hasPassed(branch, slot, key)) this.#mending.add(leaf, itemA - wasA, itemB - wasB, more);
     this.tombstones.count(partition, more);
     if (this.#recount?.partition === partition && Math.floor(leaf / fanout) < this.#recount.next) this.#recount.kept += more;
   }
@@ -312,13 +316,19 @@ export class Versions {
 
   /** Reads the rows of the 16 leaves of a branch as they are now. If they are more than `rowsMax`, the next such call goes on. */
   check(partition: number, branch: number, rowsMax?: number): Finding {
+    const place = this.#branchOf(partition, branch * fanout);
+    const reading = rowsMax !== undefined && this.#reading?.branch === place ? this.#reading.copy() : new BranchReading(place);
+    const finding = this.#advance(reading, partition, branch, rowsMax);
+    this.#reading = finding.isPartial ? reading : null;
+    return finding;
+  }
+
+  #advance(reading: BranchReading, partition: number, branch: number, rowsMax?: number): Finding {
     const damaged: Buffer[] = [];
     const astray: Buffer[] = [];
     let [rows, tombstones] = [0, 0];
     const first = branch * fanout;
-    const place = this.#branchOf(partition, first);
-    const reading = rowsMax !== undefined && this.#reading?.branch === place ? this.#reading.copy() : new BranchReading(place);
-    const { lanes, last } = reading;
+    const { lanes, last, branch: place } = reading;
     const { pages } = this.cold;
     const from = last === null ? dataFrom(partition, this.digests.slotsOf(first)[0]) : dataBehind(partition, last.slot, last.key);
     const to = dataFrom(partition, this.digests.slotsOf(first + fanout - 1)[1]);
@@ -330,17 +340,16 @@ export class Versions {
     };
     for (const [key, row] of this.#walk(partition, from, to, this.overlay.keysOf(place), { damaged: (at) => damaged.push(at), met })) {
       const { a, b } = itemOf(key, row.version, row.checksum, row.tombstone);
-      reading.add(this.digests.leafOf(slotOf(key)), a, b);
+      reading.add(this.digests.leafOf(slotOf(key)), a, b, Number(row.tombstone));
       this.listener?.checked(key);
       rows++;
       tombstones += Number(row.tombstone);
       if (rows !== rowsMax) continue;
       pages.endIfSkipped();
-      this.#reading = Object.assign(reading, { last: { slot: slotOf(key), key } });
+      reading.last = { slot: slotOf(key), key };
       return { isPartial: true, rows, tombstones, lanes, damaged, astray, isTrue: true };
     }
     pages.endIfSkipped();
-    this.#reading = null;
     return { isPartial: false, rows, tombstones, lanes, damaged, astray, isTrue: this.digests.branchIs(partition, branch, lanes) };
   }
 
@@ -348,14 +357,26 @@ export class Versions {
    * Makes a branch consistent without its damaged rows: gives what removes them from the table, together with its digests, and has forgotten
    * them when it returns. What a damaged row added to its leaf's digest can't be read from it any more; it is what the leaf has too much.
    * The branches of a partition are gone through in order, from the first: at the last one its tombstones have been counted anew.
+   * A large branch takes several steps. Each removes its own damaged rows, because their keys may be written before the next step.
    */
-  mend(partition: number, branch: number): Finding & { readonly puts: Put[] } {
-    const finding = this.check(partition, branch);
-    const { damaged, lanes, isTrue, tombstones } = finding;
+  mend(partition: number, branch: number, rowsMax: number, continues: boolean): RepairStep {
+    const start = (continues ? this.#mending : null) ?? new BranchReading(this.#branchOf(partition, branch * fanout));
+    const reading = start.copy();
+    const finding = this.#advance(reading, partition, branch, rowsMax);
+    this.#mending = finding.isPartial ? reading : null;
+    this.#reading = null;
+    this.listener?.damaged();
+    for (const at of finding.damaged) if (isInPlace(at, this.#partitionOf)) this.heads.set(keyOfDataKey(at), absent);
+    const removals = finding.damaged.map((at): Put => [at, null]);
+    const puts = finding.isPartial ? removals : [...removals, ...this.#finishMending(partition, branch, finding, reading.tombstones)];
+    // The larger limit allows for rows that are inserted meanwhile.
+    return { ...finding, puts, recheck: () => this.#advance(start.copy(), partition, branch, 2 * rowsMax) };
+  }
+
+  #finishMending(partition: number, branch: number, { lanes, isTrue }: Finding, tombstones: number): Put[] {
     if (branch === 0) this.#recount = { partition, next: 0, kept: 0 };
     const recount = this.#recount as Recount;
     invariant(recount.partition === partition && recount.next === branch, 'a branch that is mended out of turn', partition, branch);
-    this.listener?.damaged();
     this.absence.repaired(partition, branch);
     recount.next++;
     recount.kept += tombstones;
@@ -366,9 +387,8 @@ export class Versions {
     }
     const excess = this.digests.excess(partition, branch, lanes);
     if (!isTrue) for (const digests of [this.digests, this.tableDigests]) digests.reduce(partition, branch, excess);
-    for (const at of damaged) if (isInPlace(at, this.#partitionOf)) this.heads.set(keyOfDataKey(at), absent);
     const digest = isTrue ? [] : [bookkeepingPut(digestKey(partition, branch), this.tableDigests.branch(partition, branch))];
-    return { ...finding, puts: [...damaged.map((at): Put => [at, null]), ...digest, ...this.tombstones.puts(partition)] };
+    return [...digest, ...this.tombstones.puts(partition)];
   }
 
   /** A partition's leaves computed anew from every row. */

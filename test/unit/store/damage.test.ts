@@ -8,8 +8,8 @@ const keys = Array.from({ length: 3_000 }, (_, i): Key => `${i}f`);
 const [rotten, lost, covered] = [keys[17], keys[1_700], keys[2_900]] as [Key, Key, Key];
 
 /** A row of one partition is damaged, another is gone, a third is damaged and about to be replaced. Some are tombstones. */
-function damaged(): Opened {
-  const opened = openStore();
+function damaged(options = {}): Opened {
+  const opened = openStore(undefined, options);
   for (const [i, key] of keys.entries()) opened.store.install(partition, key, 5, toValue(i % 10 === 7 ? null : `of ${key}`));
   opened.store.versions.collect(partition, 3);
   opened.runtime.advance(2_000);
@@ -18,7 +18,7 @@ function damaged(): Opened {
   disk.table.set(nameOf(rotten), Buffer.from('rotten'));
   disk.table.set(nameOf(covered), Buffer.from('rotten too'));
   disk.table.delete(nameOf(lost));
-  const again = openStore(disk);
+  const again = openStore(disk, options);
   again.store.install(partition, covered, 9, toValue('newer'));
   return again;
 }
@@ -100,6 +100,47 @@ describe('a partition with damage', () => {
     store.markOutOfSync(partition, 'of a test');
     expect(mend(opened)).toBeGreaterThan(2);
     expect(isConsistent(opened)).toBe(true);
+  });
+});
+
+describe('a large branch with damage', () => {
+  const oneBranch = { digestDepth: 1 };
+
+  it('is repaired in steps, and keeps what is written between them', () => {
+    const opened = damaged(oneBranch);
+    const { store, runtime } = opened;
+    const [[early]] = store.rows(partition, null);
+    const name = [...runtime.store.table.keys()].find((each) => each.startsWith('d') && each.slice(5) === early);
+    runtime.store.table.set(name, Buffer.from('rotten'));
+    runtime.idle = () => {};
+    store.markOutOfSync(partition, 'of a test');
+    store.flush();
+    expect(store.syncState.damaged).toContain(partition);
+    store.install(partition, early, 30, toValue('new'));
+    for (const key of keys.slice(100, 300)) store.install(partition, key, 20, null);
+    store.atRest((_rest, resume) => resume());
+    runtime.settle();
+    store.check(partition + 1, 0, 10);
+    expect(mend(opened)).toBe(2);
+    for (const each of [opened, openStore(runtime.crash(0), oneBranch)]) {
+      const { isTrue, tombstones } = each.store.check(partition, 0);
+      expect(isTrue).toBe(true);
+      expect(each.store.versions.tombstones.kept(partition)).toBe(tombstones);
+      expect(each.store.entry(early)?.version).toBe(30);
+    }
+  });
+
+  it.each([1, 2])('is repaired after a crash that follows step %i', (steps) => {
+    const { store, runtime } = damaged(oneBranch);
+    runtime.idle = () => {};
+    store.entry(rotten);
+    for (let i = 0; i < steps; i++) store.flush();
+    runtime.settle();
+    expect(store.syncState.damaged).toContain(partition);
+    const again = openStore(runtime.crash(0), oneBranch);
+    mend(again);
+    expect(again.store.check(partition, 0)).toMatchObject({ isTrue: true, damaged: [] });
+    expect(again.store.syncState.isInSync(partition)).toBe(false);
   });
 });
 
