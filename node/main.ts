@@ -394,11 +394,12 @@ class RunningNode {
     node.onView = this.#options.noteView;
     node.onRemoved = (why, isDrained) => void this.#removed(why, isDrained);
     node.onRestart = () => this.stop('an operator requested a restart', 'restart');
-    orElse(() => node.start((error?: Error) => {
+    const start = (): void => orElse(() => node.start((error?: Error) => {
       if (error !== undefined) return failToStart(error);
       this.state = 'serving';
       serving();
     }), failToStart);
+    orElse(() => node.preload(start), failToStart);
   }
 
   stop(reason: string, wish: Wish = 'stopped'): void {

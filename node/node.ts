@@ -43,6 +43,7 @@ import { Store, type JournalOwner } from './store/store.ts';
 import { levelOfLists } from './store/identity/stored-placement.ts';
 import { TraceRecorder } from './commit/trace-recorder.ts';
 import { readDirectly } from './commit/reads/direct-reads.ts';
+import { parseBody } from './commit/body.ts';
 import { HybridClock } from './commit/clock.ts';
 import { lowerOverflowedLimits } from './commit/replica/overflowed-timestamps.ts';
 import { mayHaveChanged, type StaleCheck } from './commit/replica/range-locks.ts';
@@ -98,6 +99,15 @@ export class Node {
     this.#clientHeartbeats = new ClientHeartbeats(runtime, config.timing.heartbeatIntervalMs);
     this.#clients = new Clients({ connectionsMax, peers: config.view.members.length - 1, log });
     this.#loopback = new Loopback((message) => (this.#dispatch as Dispatch).ofPeer(id, message, this.#store.incarnation));
+  }
+
+  /** Optional, before `start`: keeps its replay from waiting for a cold table on the event loop. Throws as `start` does. */
+  preload(done: () => void): void {
+    this.#store.preload((record) => {
+      if (record[0] !== Kind.prepared && record[0] !== Kind.outcome) return [];
+      const body = record[0] === Kind.prepared ? record[7] : record[5];
+      return body === null ? [] : parseBody(body, (key) => partitionOf(key, this.#config.view.partitions)).writeKeys;
+    }, done);
   }
 
   /** Opens the store, then listens. Throws StoreError if the data directory is not this node's or is damaged. */

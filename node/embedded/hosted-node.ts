@@ -106,10 +106,12 @@ export class HostedNode {
     node.onView = ({ view: { members } }) => {
       if (members.length > 1) throw clusterMemberFailure(location, members);
     };
-    node.start((error) => {
-      if (error !== undefined) throw error;
-      ready();
-    });
+    node.preload(() =>
+      node.start((error) => {
+        if (error !== undefined) throw error;
+        ready();
+      }),
+    );
   }
 
   #fail(error: unknown): void {

@@ -64,7 +64,7 @@ const coldness = { threshold: 4, max: 64, perNeedlessLoad: 1 / 32, lastsMs: 5_00
 const aheadBytesMax = 1_024 * 1_024;
 /** A scan that has read this much gets twice as much loaded. With a fixed amount, its repeats would take quadratic time. */
 const longScanBytes = 2 * aheadBytesMax;
-/** A longer scan may not fit in memory, and would then start again forever. The repair of a damaged family can be that long. */
+/** A longer scan may not fit in memory, and would then start again forever. `AbsenceCheck.verify` can be that long. */
 const repeatableBytesMax = 384 * 1_024 * 1_024;
 /** While pages are evicted before their reader runs again, it loads only so many rows at a time. */
 const thrashing = { rowsMax: 64, lastsMs: 2_000 } as const;
@@ -193,7 +193,7 @@ export class PageCache {
   }
 
   #loadKeys(keys: readonly Buffer[], further: Miss['further'], done: (diskReads: number) => void, before = 0): void {
-    this.loader.load(keys, (diskReads) => {
+    const loaded = (diskReads: number): void => {
       const total = before + diskReads;
       if (further === null || this.#isClosed) return done(total);
       const bytes = further.bytes - pageBytes * Math.max(keys.length, diskReads);
@@ -201,7 +201,13 @@ export class PageCache {
       const next = bytes > 0 ? this.#source.keysAhead(place, Math.min(aheadBytesMax, bytes)) : [];
       if (next.length === 0) done(total);
       else this.#loadKeys(next, { ...further, bytes }, done, total);
-    });
+    };
+    this.loader.load(keys, loaded, (key) => this.#usedAtMs(hashOf(key)) > -Infinity);
+  }
+
+  /** For a node that does not serve yet. With its own loader, the wait does not count as overload afterwards. */
+  preload(keys: readonly Buffer[], done: () => void): void {
+    new PageLoader(this.#source, () => {}).load(keys, () => void (this.#isClosed || this.enter(done)));
   }
 
   close(): void {
@@ -298,10 +304,13 @@ export class PageCache {
 
   #isRecent(key: Buffer): boolean {
     const hash = hashOf(key);
-    const usedAtMs = this.#recent.get(hash) ?? this.#older.get(hash) ?? -Infinity;
-    const isRecent = this.#source.nowMs() - usedAtMs <= this.#source.residentMs + this.#waitedMs;
+    const isRecent = this.#source.nowMs() - this.#usedAtMs(hash) <= this.#source.residentMs + this.#waitedMs;
     if (isRecent) this.#remember(hash);
     return isRecent;
+  }
+
+  #usedAtMs(hash: number): number {
+    return this.#recent.get(hash) ?? this.#older.get(hash) ?? -Infinity;
   }
 
   #remember(hash: number): void {

@@ -1,6 +1,7 @@
 /**
  * Queues the keys whose pages other threads are to load. Readers take turns, so that a get does not wait for a list. Every
  * second key belongs to the oldest reader. Beside many gets, a list would otherwise lose its first pages before it has the last.
+ * Small reads of rows that are probably cached pass the queue: they are added to the next job.
  */
 
 export interface KeyLoader {
@@ -39,6 +40,8 @@ export class PageLoader {
   /** Both have the requests with keys that no job has taken yet. */
   readonly #inTurns = new Set<Request>();
   readonly #byAge = new Set<Request>();
+  /** The probably cached ones among those. */
+  readonly #cached = new Set<Request>();
   /** The oldest first. */
   readonly #jobs = new Set<Job>();
   #busyMs = 0;
@@ -60,31 +63,36 @@ export class PageLoader {
     return job === undefined ? 0 : (this.#source.nowMs() - job.beganAtMs) / job.keys.length;
   }
 
-  load(keys: readonly Buffer[], done: (diskReads: number) => void): void {
+  load(keys: readonly Buffer[], done: (diskReads: number) => void, seemsCached?: (key: Buffer) => boolean): void {
     const queuedAtMs = this.#source.nowMs();
     if (this.waitingCount++ === 0) this.#busySinceMs = queuedAtMs;
     const request = { keys, done, queuedAtMs, started: 0, loaded: 0, diskReads: 0 };
     this.#inTurns.add(request);
     this.#byAge.add(request);
+    if (seemsCached && keys.length <= keysPerJob && keys.every(seemsCached)) this.#cached.add(request);
     this.#startJobs();
   }
 
   stop(): void {
     this.#inTurns.clear();
     this.#byAge.clear();
+    this.#cached.clear();
   }
 
   #startJobs(): void {
     while (this.#jobs.size < this.#source.jobsMax && this.#byAge.size > 0) {
       const [keys, requests]: [Buffer[], Request[]] = [[], []];
-      while (keys.length < keysPerJob && this.#byAge.size > 0) {
-        const request = (keys.length % 2 === 0 ? this.#inTurns : this.#byAge).values().next().value as Request;
+      const takeKey = (queue: Set<Request>): void => {
+        const request = queue.values().next().value as Request;
         keys.push(request.keys[request.started++] as Buffer);
         requests.push(request);
         this.#inTurns.delete(request);
         if (request.started < request.keys.length) this.#inTurns.add(request);
-        else this.#byAge.delete(request);
-      }
+        else for (const each of [this.#byAge, this.#cached]) each.delete(request);
+      };
+      while (keys.length < keysPerJob && this.#byAge.size > 0)
+        takeKey(keys.length % 2 === 0 ? this.#inTurns : this.#byAge);
+      while (keys.length < 2 * keysPerJob && this.#cached.size > 0) takeKey(this.#cached);
       const job = { keys, requests, beganAtMs: this.#source.nowMs() };
       this.#jobs.add(job);
       this.#source.load(keys, (diskReads) => this.#ended(job, diskReads));

@@ -35,6 +35,7 @@ import { openParts, putsOfOpening, restoreOwner, type Opened, type OpeningOption
 import type { NoticeRows } from './notice-rows.ts';
 import type { OwnIdentity } from './identity/own-identity.ts';
 import { Kind, type JournalRecord, type ViewRecord } from './records.ts';
+import { replayedRows, type WrittenKeys } from './replayed-rows.ts';
 import type { Row } from './rows.ts';
 import { unwritten } from './store-error.ts';
 import type { StoredPlacement } from './identity/stored-placement.ts';
@@ -103,6 +104,14 @@ export class Store {
     return this.#reading((table) => (
       { stored: readFacts(table, this.#label, this.#runtime, true) && viewIn(table), fitsLabel: isPlacedAs(table, this.#label) }
     ));
+  }
+
+  /** Optional, before `open`: if the table is cold, other threads load the rows that the replay needs. Throws as `open` does. */
+  preload(writtenBy: WrittenKeys, done: () => void): void {
+    const rows = this.#reading((table) => (table.pages?.isCold === true ? replayedRows(table, this.#opening, writtenBy) : []));
+    const pages = this.#table?.pages;
+    if (pages === undefined || rows.length === 0) done();
+    else pages.preload(rows, done);
   }
 
   #reading<T>(read: (table: InventoriedTable) => T): T {

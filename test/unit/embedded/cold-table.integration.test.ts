@@ -1,7 +1,7 @@
 /** Counts the real page faults of the event loop, on a table that is evicted from the page cache before each reader. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
@@ -57,6 +57,31 @@ describe.each([false, true])('a cold table (encrypted: %s)', (isEncrypted) => {
   afterAll(() => {
     vi.restoreAllMocks();
     rmSync(top, { recursive: true });
+  });
+
+  it('loads the rows for a replay in other threads', async () => {
+    const copy = path.join(top, 'crashed');
+    const table = 'n1/data/data.mdb';
+    cpSync(directory, copy, { recursive: true });
+    const crash = `const db = await (await import('dtp-cluster')).open(...${JSON.stringify([copy, options])});
+      await db.transaction((tx) => { for (let i = 0; i < 1000; i++) tx.set([i % 2 ? 'row' : 'added', i], 0); });
+      process.kill(process.pid, 'SIGKILL');`;
+    const { signal, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', crash]);
+    expect(String(stderr)).not.toContain('Error');
+    expect(signal).toBe('SIGKILL');
+    vi.spyOn(process, 'constrainedMemory').mockReturnValue(1_024 * 1_024);
+    const faultsOfOpen = async (location: string, expected: unknown): Promise<number> => {
+      execFileSync('sync', [`${location}/${table}`]);
+      execFileSync('dd', [`if=${location}/${table}`, 'iflag=nocache', 'count=0', 'status=none']);
+      const before = faults();
+      const db = await open(location, options);
+      const taken = faults() - before;
+      const value = await db.get(['row', 999]).finally(() => db.close());
+      expect(value).toBe(expected);
+      return taken;
+    };
+    const withoutReplay = await faultsOfOpen(directory, text);
+    expect((await faultsOfOpen(copy, 0)) - withoutReplay).toBeLessThanOrEqual(64);
   });
 
   const unexpected = isEncrypted ? ['a large value'] : ['a list', 'overwrites'];

@@ -84,6 +84,21 @@ it('reads cached rows at once while only a scan needs the disk', () => {
   expect(attempt(3e6)).toBeInstanceOf(Miss);
 });
 
+it('lets a row that was used a minute ago pass 2,000 cold gets', () => {
+  const table = tableWithMemory(1e9);
+  const { get, start, finishes } = table;
+  finishes(1_000, () => get(numbers(20)), byKey);
+  table.nowMs += 60_000;
+  for (const page of numbers(2_000, 1e6))
+    start(
+      () => get([page]),
+      byKey,
+      () => {},
+    );
+  expect(table.pages.loader.waitingCount).toBeGreaterThan(1_900);
+  expect(finishes(100, () => get([10]), byKey)).toBe(true);
+});
+
 it('repeats a scan that has no limit only a few times', () => {
   const table = tableWithMemory(1e9);
   expect(table.finishes(60_000, () => table.scan(20_000))).toBe(true);
