@@ -12,6 +12,7 @@ import type { Peers } from '../membership/peers.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Maintenance } from './maintenance.ts';
 import type { Verdicts } from './member-state.ts';
+import { SharedSymptoms } from './shared-symptoms.ts';
 
 export interface AbsencesOptions {
   readonly topology: Topology;
@@ -34,6 +35,11 @@ const graceMs = {
 } as const;
 /** However short the setting is, a few late answers on a jittery network evacuate nothing. */
 const delayedMsMin = 5_000;
+/**
+ * A symptom must last `factor` times as long as it recently did on most other members. Their episodes end and a hang
+ * does not, so this only postpones the evacuation of a member that is really sick.
+ */
+const shared = { factor: 4, memoryMsMin: 60_000, memoryInWaits: 2 } as const;
 /** A member whose restarts have taken this much longer than it has run in between is in a loop, and gets no grace. */
 const restartDebtMsMax = 120_000;
 
@@ -64,10 +70,13 @@ interface History {
 export class Absences {
   readonly #options: AbsencesOptions;
   readonly #histories = new Map<string, History>();
+  readonly #symptoms: SharedSymptoms;
   #isCutOff = true;
 
   constructor(options: AbsencesOptions) {
     this.#options = options;
+    const memoryMs = Math.max(shared.memoryMsMin, shared.memoryInWaits * options.replaceAfterMs);
+    this.#symptoms = new SharedSymptoms(memoryMs, options.nowMs);
     options.health.onJudged = (id, ms, fault) => this.#add(id, ms, fault);
   }
 
@@ -99,6 +108,7 @@ export class Absences {
     const hasBrokenLink = topology.serving.some((id) => !peers.isUp(id) && health.isHealthy(id));
     const reached = topology.serving.filter((id) => peers.isUp(id)).length + Number(hasBrokenLink);
     this.#isCutOff = 2 * reached <= topology.serving.length;
+    this.#symptoms.keepOnly(topology.serving);
     for (const member of topology.full?.members ?? [])
       if (member.out !== undefined && this.backInMs(member) === 0) this.#historyOf(member.id).bad = none;
   }
@@ -128,9 +138,12 @@ export class Absences {
 
   /** The time until a member that stays unhealthy counts as lost; infinite if self-healing is off. */
   lostInMs(node: string): number {
-    const { health, replaceAfterMs } = this.#options;
+    const { topology, health, replaceAfterMs } = this.#options;
     if (replaceAfterMs === 0) return Infinity;
-    const waitMs = isOutage(health.observedFaultOf(node)) ? replaceAfterMs : Math.max(replaceAfterMs, delayedMsMin);
+    const fault = health.observedFaultOf(node);
+    const others = topology.serving.filter((id) => id !== node);
+    const sharedMs = this.#symptoms.sharedMs(others, fault);
+    const waitMs = Math.max(replaceAfterMs, isOutage(fault) ? 0 : delayedMsMin, shared.factor * sharedMs);
     return Math.ceil(Math.max(this.#excusedMs(node), waitMs - this.#historyOf(node).bad.lengthMs));
   }
 
@@ -163,6 +176,10 @@ export class Absences {
     // With this limit, the period ends once the member was useful for half of the last `replaceAfterMs`.
     const excessMs = Math.min(replaceAfterMs / 2, history.bad.excessMs + (isUseless ? ms : -ms));
     history.bad = excessMs > 0 ? { lengthMs: history.bad.lengthMs + ms, excessMs } : none;
+    if (isUseless && fault !== null) this.#symptoms.add(node, fault, history.bad.lengthMs);
+    // A long flush is nobody's fault while all disks stall together, or while load explains it.
+    const flushMs = health.flushMsOf(node) ?? 0;
+    if (Number.isFinite(flushMs)) this.#symptoms.add(node, 'slow-disk', flushMs);
     history.grace.usedMs += ms;
     // The debt stays while the member is mostly useless, or every other stop would be excused again.
     if (fault === null && history.bad === none) history.restartDebtMs = Math.max(0, history.restartDebtMs - ms);

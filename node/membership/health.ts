@@ -18,7 +18,7 @@ import type { Topology } from './topology.ts';
 export interface MemberHealthOptions {
   readonly topology: Topology;
   readonly peers: Pick<Peers, 'sessions' | 'send' | 'distances' | 'contacts'>;
-  readonly store: Pick<Store, 'diskHealth' | 'probeDisk' | 'cold'>;
+  readonly store: Pick<Store, 'diskHealth' | 'probeDisk' | 'cold' | 'admission'>;
   readonly levels: { readonly current: number };
   readonly tickIntervalMs: number;
   readonly nowMs: () => number;
@@ -53,7 +53,7 @@ const stepMsMax = 1_000;
 const late = { msMin: 200, msMinInOverload: 400, factor: 4 } as const;
 /** Distance is no fault, up to the round trip of a satellite link. */
 const distanceMsMax = 800;
-/** No load explains a write that takes this many times the limit for a late one. */
+/** A write counts as hung once it takes this many times the limit for a late one. */
 const hangFactors = { journal: 25, table: 150 } as const;
 /** An uneven share of the load does not make one replica this many times slower than another. */
 const unevenLoadFactorMax = 50;
@@ -81,6 +81,7 @@ export class MemberHealth {
   #lookedAtMs: number;
   #probedAtMs: number;
   #overloadedAtMs = Number.NEGATIVE_INFINITY;
+  #tableExcusedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: MemberHealthOptions) {
     this.#options = options;
@@ -143,7 +144,16 @@ export class MemberHealth {
   mayBeLoad(id: string): boolean {
     // Nodes of lower levels do not report their load.
     if (this.#options.levels.current < levelOfHealth) return true;
-    if (this.#isFarSlower(id)) return false;
+    return !this.#isFarSlower(id) && this.#isAnotherOverloaded(id);
+  }
+
+  /** How long the member's flushes take at present, by its own report. */
+  flushMsOf(id: string): number | undefined {
+    const { topology, peers, store } = this.#options;
+    return (id === topology.self ? store.diskHealth.flush.bounds : peers.sessions.get(id)?.delays.get(id))?.[1];
+  }
+
+  #isAnotherOverloaded(id: string): boolean {
     return this.#options.topology.serving.some((other) => {
       const { isOverloaded, ownFault } = this.#conditions.get(other) ?? sound;
       return other !== id && isOverloaded && !isOutage(ownFault);
@@ -155,17 +165,15 @@ export class MemberHealth {
    * other replicas, which take the same writes.
    */
   #isFarSlower(id: string): boolean {
-    const { topology, peers, store } = this.#options;
+    const { topology, peers } = this.#options;
     const { ownFault, isOverloaded } = this.#conditions.get(id) ?? sound;
     // The requests of its own clients can delay the answers of one member alone.
     if (ownFault !== 'slow-disk' && isOverloaded) return false;
-    const flushMsOf = (node: string): number | undefined =>
-      (node === topology.self ? store.diskHealth.flush.bounds : peers.sessions.get(node)?.delays.get(node))?.[1];
     const answerMsOf = (node: string): number | undefined =>
       node === topology.self
         ? this.#typicalMs(({ roundTripMs }) => roundTripMs)
         : peers.sessions.get(node)?.roundTripMs;
-    const msOf = ownFault === 'slow-disk' ? flushMsOf : answerMsOf;
+    const msOf = ownFault === 'slow-disk' ? this.flushMsOf.bind(this) : answerMsOf;
     const ownMs = msOf(id) ?? 0;
     if (ownMs < late.msMinInOverload) return false;
     const isFarQuicker = (other: string): boolean => unevenLoadFactorMax * (msOf(other) ?? Infinity) < ownMs;
@@ -227,10 +235,15 @@ export class MemberHealth {
     const typicalMs = this.#typicalMs(({ delays }, id) => delays.get(id)?.[1] ?? 0);
     const limitMs = this.#lateAfterMs(topology.self, typicalMs);
     const { readMs } = store.cold.pages.loader;
+    // A slice of a checkpoint can have megabytes, and gets only a part of a saturated disk. Votes do not wait for it. If
+    // the table really hangs, the load fills the overlay, and the store refuses writes.
+    if (store.admission.refusal === null && this.#isAnotherOverloaded(topology.self))
+      this.#tableExcusedAtMs = this.#lookedAtMs;
+    const unexcusedTableMs = Math.min(tableMs, this.#lookedAtMs - this.#tableExcusedAtMs);
     if (
       isRejecting ||
       journalMs > hangFactors.journal * limitMs ||
-      Math.max(tableMs, readMs) > hangFactors.table * limitMs
+      Math.max(unexcusedTableMs, readMs) > hangFactors.table * limitMs
     )
       return 'failed-disk';
     if (this.inputs.isResyncStalled()) return 'stalled-resync';

@@ -73,6 +73,29 @@ it('nothing is evacuated if all members are slow', async () => {
   expect(await failuresOf(run, { healing: { replaceAfterMs: 8_000 } })).toEqual([]);
 });
 
+it.each([
+  ['hung', (disk) => disk.hang()],
+  [
+    'rejected writes',
+    ({ faults }) => {
+      faults.readOnly = true;
+      return () => (faults.readOnly = false);
+    },
+  ],
+])('after all disks have %s, only one that takes far longer to recover is evacuated', async (_name, begin) => {
+  const run = async ({ cluster, sleep, view, inPhase, useOnly }: Stage) => {
+    await useOnly('n2');
+    const [endFirst, ...endOthers] = cluster.ids.map((id) => begin(cluster.world.host(id).disk));
+    await sleep(11_000);
+    for (const end of endOthers) end();
+    await sleep(11_000);
+    assert.equal(view().epoch, 1);
+    await inPhase('n1', 'released');
+    endFirst();
+  };
+  expect(await failuresOf(run, { nodes: 4, healing: { replaceAfterMs: 3_000 } })).toEqual([]);
+});
+
 it('nothing is evacuated while all processors are overloaded', async () => {
   await simulate({ seed: 1, nodes: 4, healing: { replaceAfterMs: 3_000 } }, async ({ db, cluster, sleep }) => {
     const limit = cluster.limit(['n1', 'n2', 'n3', 'n4'], { processorSpeed: 0.005 });
