@@ -118,6 +118,9 @@ class Verifier {
         if (action === startAction) disks.add(details?.['disk']);
       });
       if (checked === null) return unchecked(id, this.#errors.get(id) as DtpError);
+      // Beside a chain of the old disk, the old disk's other chains would look deleted.
+      if ([...chains.values()].some(({ page }) => page.disk !== checked.page.disk))
+        return unchecked(id, logChanged(id));
       chains.set(chain, checked);
       disks.add(checked.page.disk);
     }
@@ -187,7 +190,7 @@ class Verifier {
         }
         if (!next.hasMore) return { page, check, findings: check.finish() };
         next = await reader.next();
-        if (next.isNew) throw new DtpError('unreachable', `Node ${node} began another log while it was being read.`);
+        if (next.isNew) throw logChanged(node);
       }
     } catch (error) {
       if (!isOfOneNode(error)) throw error;
@@ -209,6 +212,10 @@ class Verifier {
       });
     }
   }
+}
+
+function logChanged(node: string): DtpError {
+  return new DtpError('unreachable', `Node ${node} began another log while it was being read.`);
 }
 
 function unchecked(id: string, { code, message: reason }: DtpError): AuditedNode {

@@ -118,6 +118,27 @@ it.each([
   expect(intact).toBe(true);
 });
 
+it('reports no deletion if a disk is replaced between the reads of two chains', async () => {
+  const audit = await AuditStage.open(256 * KiB);
+  const { cluster, db, world, settle } = audit.stage;
+  await audit.act('n2', 2);
+  let isAsked = false;
+  cluster.rules.push({
+    sent({ to, message }) {
+      isAsked ||= to === 'n2' && message[0] === Tag.auditLogWanted && message[2] === 'access';
+    },
+  });
+  const verifying = db.auditLog.verify();
+  await world.until(() => isAsked);
+  await audit.whileDown('n2', () => cluster.wipe('n2'));
+
+  const { problems, nodes } = await settle(verifying);
+  expect(problems).toEqual([]);
+  expect(nodes[1]).toMatchObject({ id: 'n2', reachable: false, reason: expect.stringContaining('another log') });
+  const former = [{ node: 'n2', cause: 'disk-replaced' }];
+  expect(await audit.verify()).toMatchObject({ intact: true, complete: true, former });
+});
+
 it('checks a single node against saved heads, and can ignore a settled incident', async () => {
   const audit = await AuditStage.open(256 * KiB, { nodes: 1, replicationFactor: 1 });
   await audit.act('n1', 3);
