@@ -37,24 +37,35 @@ export interface Intake {
   readonly others: Install[];
 }
 
-/** Reads what `takeIn` is going to read, which cannot be interrupted. The block need not have been checked. */
-export function readAhead({ table, cold }: Versions, bytes: Uint8Array): void {
-  let partition = -1;
-  let firstStored: Buffer | undefined;
-  const read = (row: BlockReader): void => {
-    if (row.partition !== partition) {
-      [partition, firstStored] = [row.partition, undefined];
-      const [stored] = table.range(row.tableKey, dataTo(partition));
-      firstStored = stored?.key;
-    }
-    if (firstStored !== undefined && firstStored.compare(row.tableKey) <= 0) table.get(row.tableKey);
+/**
+ * Reads what `takeIn` and the installs are going to read, which cannot be interrupted. The block need not have been
+ * checked.
+ */
+export function readAhead({ versions, syncState }: Omit<IntakeParts, 'index'>, bytes: Uint8Array): void {
+  const { table, cold, tombstones } = versions;
+  let lastKey: Buffer | undefined;
+  /** The rows of the partition are looked up if their version is at most this. */
+  const lookupBoundFrom = ({ partition, tableKey }: BlockReader): Version => {
+    const [stored] = table.range(tableKey, dataTo(partition));
+    const isVacant = stored === undefined || stored.key.compare((lastKey ??= lastKeyOf(bytes))) > 0;
+    return isVacant && !syncState.damaged.has(partition) ? tombstones.collected(partition) : Infinity;
   };
+  let [partition, bound] = [-1, 0];
   try {
-    for (const row = new BlockReader(bytes); row.next();)
-      if (row.partition !== partition || firstStored !== undefined) cold.orSkip(() => read(row));
+    for (const row = new BlockReader(bytes); row.next();) {
+      if (row.partition !== partition)
+        [partition, bound] = [row.partition, cold.orSkip(() => lookupBoundFrom(row)) ?? 0];
+      if (bound > 0 && row.version <= bound) cold.orSkip(() => table.get(row.tableKey));
+    }
   } catch (error) {
     if (!(error instanceof DamagedBlock)) throw error;
   }
+}
+
+function lastKeyOf(bytes: Uint8Array): Buffer {
+  const row = new BlockReader(bytes);
+  while (row.end < bytes.length) row.next();
+  return row.tableKey;
 }
 
 /** Counts the block's new rows in everything that the store keeps in memory. */

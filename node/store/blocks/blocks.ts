@@ -96,9 +96,7 @@ export class Blocks {
   }
 
   #isReadyFor(block: Uint8Array | undefined): boolean {
-    return (
-      this.#isReady && (block === undefined || this.#read(() => readAhead(this.#options.versions, block)) !== waiting)
-    );
+    return this.#isReady && (block === undefined || this.#read(() => readAhead(this.#options, block)) !== waiting);
   }
 
   /**

@@ -1,8 +1,10 @@
 /** An interrupted read leaves nothing wrong behind. The simulated table also fails a turn with more than 64 faults. */
 import { expect, it } from 'vitest';
+import { BlockWriter } from '../../../client/formats/blocks/block.ts';
 import { holdFamily } from '../../../client/formats/holds.ts';
 import { diskReadsPerSecond, Scrub } from '../../../node/anti-entropy/scrub.ts';
 import { waiting } from '../../../node/store/cold-reads.ts';
+import { slotOf } from '../../../node/store/hash.ts';
 import { readPage } from '../../../node/store/history/pages.ts';
 import { indexKey } from '../../../node/store/rows.ts';
 import { Store } from '../../../node/store/store.ts';
@@ -12,7 +14,7 @@ import { identity, Owner, smallOptions, toValue } from './helpers.ts';
 const residentMs = 2_000;
 const keys = Array.from({ length: 600 }, (_, i) => `k${1_000 + i}`);
 
-async function coldStore() {
+async function coldStore(stored = keys) {
   const coldTable = { residentMs, load: { baseMs: 1, jitterMs: 1, tailChance: 0, tailMs: 0 } };
   const world = new World({ seed: 'cold', disk: { coldTable } });
   const host = world.addHost('n1');
@@ -45,7 +47,7 @@ async function coldStore() {
   };
   await wait((done) => store.open(new Owner(store), () => {}, done));
   await wait((done) => store.format.raise(4, done));
-  await write(keys, 10, 'old');
+  await write(stored, 10, 'old');
   return { world, disk: host.disk, runtime, store, read, write };
 }
 
@@ -66,6 +68,19 @@ it('writes every replaced version to the history, although the checkpoint has to
   const { store, read, write } = await coldStore();
   await write(keys, 20, null);
   expect(await read(() => keysAt(store, 15))).toEqual(keys);
+});
+
+it('loads the places of a block’s rows that precede the first stored row', async () => {
+  const inTableOrder = keys.toSorted((a, b) => slotOf(a) - slotOf(b));
+  const { world, runtime, store } = await coldStore(inTableOrder.slice(-1));
+  const { blocks } = store;
+  const writer = new BlockWriter();
+  for (const key of inTableOrder) writer.add(0, key, 20, toValue('new'));
+  const block = blocks.check(writer.take());
+  let isTaken = false;
+  runtime.after(0, () => blocks.whenReady(() => blocks.take(block, () => (isTaken = true)), block.bytes));
+  await world.until(() => isTaken);
+  expect(blocks.counters).toEqual({ rowsWritten: keys.length - 1, rowsInstalled: 1 });
 });
 
 it('scrubs at the pace of its disk reads, and finds no damage in a sound table', async () => {
