@@ -12,6 +12,11 @@ const timelyMin = 8;
 const slack = 3;
 /** Simulated machines have no capacity without faults, so a throttled cluster shows only in the time of a burst. */
 const writesPerBurst = 100;
+/**
+ * A burst is given up this long after it has become too slow. A write whose outcome has expired waits for its whole
+ * timeout, which must not use up the time in which the rate may still return.
+ */
+const burstGraceMs = 5_000;
 /** One timeout of the workload's calls, plus five seconds. */
 const returnAfterLoadMs = 8_000;
 /** Nodes may have to restart, resync or finish a move first. */
@@ -66,7 +71,10 @@ export class RateProbe {
 
   /** The time until most writes of a burst have committed. */
   async #burstMs(client: Client): Promise<number> {
-    const times = await Promise.all(Array.from({ length: writesPerBurst }, (_, i) => this.#write(client, i, Infinity)));
+    const timeoutMs = Math.ceil(slack * this.#usualBurstMs) + burstGraceMs;
+    const times = await Promise.all(
+      Array.from({ length: writesPerBurst }, (_, i) => this.#write(client, i, timeoutMs)),
+    );
     return times.sort((a, b) => a - b)[(writesPerBurst * timelyMin) / writesPerWindow] as number;
   }
 
