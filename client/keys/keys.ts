@@ -151,7 +151,10 @@ const binary = (bytes: Buffer): string => bytes.toString('latin1');
 
 function unsupported(key: Key, position: number, what: string): DtpError {
   const told = `Part ${position} of the key ${inspect(key)} is ${what}; a part is a string, number, bigint, boolean or Uint8Array.`;
-  return new DtpError('key-unsupported', told, { key, position });
+  const error = new DtpError('key-unsupported', told, { key, position });
+  // A stack has ten frames, and the encoder's own would displace the caller's.
+  Error.captureStackTrace(error, encodeKey);
+  return error;
 }
 
 function tooLarge(key: unknown, actual: number): DtpError {
