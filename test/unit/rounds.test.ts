@@ -66,7 +66,7 @@ describe('on seven nodes', () => {
   it('many more callers are spread over all coordinators', async () => {
     // The shares are uneven while the client measures the changed links, which can start one window with a single coordinator.
     const { result } = await simulate(seven, (run) =>
-      costOf(run, 400, (_caller, nth) => run.db.set([nth % 5_000], 1), 1_300),
+      costOf(run, 400, (_caller, nth) => run.db.set([nth % 5_000], 1), 2_200),
     );
     expect(Math.min(...result.coordinated)).toBeGreaterThan(0.1);
   });
