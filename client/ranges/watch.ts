@@ -85,6 +85,8 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
   onHints: ((keys: (readonly KeyPart[])[]) => void) | undefined;
   /** Heartbeats come only when the node answers anyway, as it does after a step of the cluster's time. @internal */
   hasLazyHeartbeats = false;
+  /** Deletions of absent keys may be delivered, which saves the node a read for each deletion. @internal */
+  acceptsVoidDeletions = false;
   readonly #router: Router;
   readonly #options: WatchOptions;
   readonly #range: KeyRange;
@@ -255,7 +257,8 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     // Without a timeline ID, no node has validated the position yet. With a timeout, only the watch's own request can
     // report the cause.
     const mayShare = line !== null && this.#resume === null && timeoutMs === undefined;
-    const flags = this.#flags | (this.onHints ? RangeFlag.hints : 0);
+    const flags =
+      this.#flags | (this.onHints ? RangeFlag.hints : 0) | (this.acceptsVoidDeletions ? RangeFlag.voidDeletions : 0);
     const subject = `${first} ${end} ${flags} ${from.length} ${to.length} ${from}${to}${line}`;
     for (let least = since - sharedLagMax; mayShare; least = since) {
       const shared = SharedPage.find(this.#router, subject, [least, since], this.#restsUntilMsMax + 1_000, {

@@ -192,6 +192,7 @@ export class ClientRanges {
           client,
           restMs,
           isObsolete,
+          acceptsVoidDeletions: (flags & RangeFlag.voidDeletions) !== 0,
           range,
           since,
           resume,

@@ -46,6 +46,7 @@ export interface Watcher {
   readonly since: Version;
   readonly resume: Key | null;
   readonly withValues: boolean;
+  readonly acceptsVoidDeletions: boolean;
   readonly deadlineAtMs: number;
   readonly done: (page: Page<PackedRows>) => void;
   readonly failed: ScanFailed;
@@ -110,12 +111,12 @@ export class Watches {
 
   add(watcher: Watcher): void {
     const { outbox, clock, nowMs, windowMs } = this.#options;
-    const { range, since, resume, withValues, deadlineAtMs } = watcher;
+    const { range, since, resume, withValues, acceptsVoidDeletions, deadlineAtMs } = watcher;
     const { from, to, first, end } = range;
     const wantsHints = watcher.hinted !== undefined;
     // An idle watch must not leave the history window while it waits. Whole seconds let more requests be identical.
     const restMs = 1_000 * Math.floor(Math.min(watcher.restMs, limits.deadlineMsMax, windowMs / 4) / 1_000);
-    const name = `${since} ${first} ${end} ${withValues} ${wantsHints} ${restMs} ${from.length} ${to.length} ${from}${to}${resume ?? ''}`;
+    const name = `${since} ${first} ${end} ${withValues} ${acceptsVoidDeletions} ${wantsHints} ${restMs} ${from.length} ${to.length} ${from}${to}${resume ?? ''}`;
     const same = this.#byName.get(name);
     this.#count(watcher, 1);
     if (same !== undefined) return void same.watchers.push(watcher);
@@ -234,7 +235,7 @@ export class Watches {
   #scan({ question, signalled, heldSinceMs }: DueScan): void {
     const { topology, scans, nowMs, pageRowsMax: limit } = this.#options;
     this.#scanning.set(question, nowMs());
-    const [{ range, since, resume, withValues, admit }] = question.watchers;
+    const [{ range, since, resume, withValues, acceptsVoidDeletions, admit }] = question.watchers;
     // Failing a backlog would only make its clients send it again.
     const deadlineAtMs = question.watchers[0].deadlineAtMs + Math.min(limits.deadlineMsMax, nowMs() - heldSinceMs);
     const ended = (): Watcher[] => {
@@ -246,6 +247,8 @@ export class Watches {
     const failed: ScanFailed = (code, why) => ended().forEach((watcher) => watcher.failed(code, why));
     const wanted = { range, resume, limit, deadlineAtMs, failed };
     const respond = (page: Page<PackedRows>): void => ended().forEach(({ done }) => done(page));
+    const filter = (page: Page<PackedRows>): void =>
+      omitVoidDeletions(page, { scans, partitions: topology.view.partitions, wanted, done: respond });
     const start = (): void =>
       scans.read({
         ...wanted,
@@ -254,7 +257,7 @@ export class Watches {
         isReverse: false,
         withValues,
         isNewest: signalled === null,
-        done: (page) => omitVoidDeletions(page, { scans, partitions: topology.view.partitions, wanted, done: respond }),
+        done: acceptsVoidDeletions ? respond : filter,
       });
     admit(start, failed, deadlineAtMs);
   }

@@ -31,6 +31,8 @@ export const RangeFlag = {
   restore: 256,
   /** The range holds index entries, and the answer may include the rows that they point to. */
   indexRows: 512,
+  /** The watch accepts deletions of absent keys, so the node need not look up what each deletion replaced. */
+  voidDeletions: 1_024,
 } as const;
 
 /** A `KeyRange`. */

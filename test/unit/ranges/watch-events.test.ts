@@ -31,6 +31,20 @@ describe('a deletion', () => {
     }),
   );
 
+  it('of an absent key reaches only the watch that accepts it, although another one waits for the same range', () =>
+    simulate({}, async ({ db, sleep }) => {
+      const { version: from } = await db.set(['k', 'old'], 1);
+      const [accepting, ordinary] = [db.watch(['k'], { from }), db.watch(['k'], { from })];
+      accepting.acceptsVoidDeletions = true;
+      const [accepted, filtered] = [accepting, ordinary].map(async (watch) =>
+        (await watch.next()).value.changes.map(({ key }) => key[1]),
+      );
+      await sleep(100);
+      await db.transaction((tx) => ['never', 'old'].forEach((name) => tx.delete(['k', name])));
+      expect(await accepted).toEqual(['never', 'old']);
+      expect(await filtered).toEqual(['old']);
+    }));
+
   it('is determined by a majority in which one replica missed the write and one missed the deletion', () =>
     simulate({}, async ({ db, cluster }) => {
       const { version: from } = await db.set(['k', 'twice'], 1);

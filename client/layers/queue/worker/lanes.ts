@@ -166,6 +166,7 @@ export class Lanes {
   async #watch(): Promise<void> {
     const { db, keys, router, signal } = this.#consumer;
     const watch = db.watch(keys.messages('lanes'), { keysOnly: true, signal });
+    watch.acceptsVoidDeletions = true;
     this.#currentWatch = watch;
     await watch.ready;
     this.#isWatching = true;
