@@ -1,5 +1,5 @@
 /** The sizes of claims and batches. All times are virtual. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { queue } from '../../../client/index.ts';
 import { collect, quiet, scenario, upTo } from './helpers.ts';
 
@@ -75,4 +75,21 @@ it('a batch waits for more jobs only if no ordering key has a backlog', () =>
     await db.enqueue(events, 6, { orderBy: 0 });
     await sleep(1_000);
     expect(batches).toEqual(['0,1', '2,3', '4,5']);
+  }));
+
+it('after a backlog, a worker watches its lanes again only when no more jobs arrive', () =>
+  scenario(async ({ db, cluster, sleep, until }) => {
+    const far = await cluster.connect({ name: 'far' });
+    cluster.slow(['far'], 10);
+    let handled = 0;
+    far.work(events, () => void handled++, { concurrency: 128 });
+    await sleep(500);
+    const watch = vi.spyOn(far, 'watch');
+    for (let i = 0; i < 4; i++) await fill(db, 300);
+    for (let i = 0; i < 200; i++) await Promise.all([fill(db, 1), sleep(10)]);
+    expect(handled).toBeGreaterThan(1_350);
+    expect(watch).not.toHaveBeenCalled();
+    await until(() => handled === 1_400, 1_000);
+    await sleep(500);
+    expect(watch).toHaveBeenCalledOnce();
   }));

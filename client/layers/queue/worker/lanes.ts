@@ -2,7 +2,7 @@
  * A worker's knowledge of where free messages are. It is only a hint: a claim checks it.
  *
  * A watch reports new messages. It also reports every deletion, which is costly for a worker that has a backlog anyway. Such a worker
- * closes the watch and probes the lanes instead, until it runs out of work. One unavailable lane stalls the watch of all,
+ * closes the watch and probes the lanes instead, until they have no new work. One unavailable lane stalls the watch of all,
  * so the worker then probes as well.
  */
 import { wallMsOf } from '../../../wire/instants.ts';
@@ -59,6 +59,8 @@ export class Lanes {
   #coveredUntilMs = Infinity;
   #dryAtMs = 0;
   #probedAtMs = -Infinity;
+  /** The highest position that a probe has found in a lane without delays. */
+  #newestFound = '';
 
   constructor(consumer: Consumer, onFound: () => void) {
     this.#consumer = consumer;
@@ -67,7 +69,11 @@ export class Lanes {
     this.#sweepWanted = new Wakeup(consumer);
     this.#maySweep = new Wakeup(consumer);
     const noteAll = (places: readonly Place[]): void => {
-      for (const place of places) this.note(place);
+      for (const place of places) {
+        this.note(place);
+        if (kindOf(place.lane) === 'immediate' && place.position > this.#newestFound)
+          this.#newestFound = place.position;
+      }
       if (places.length > 0) onFound();
     };
     this.#searches = { floor: new LaneSearch(consumer, noteAll), start: new LaneSearch(consumer, noteAll) };
@@ -199,8 +205,25 @@ export class Lanes {
     this.#coveredUntilMs = Math.min(this.#consumer.clock.nowMs, wallMsOf(watchedUntil));
     this.#sweepWanted.notify();
     this.#onFound();
-    const closedAtMs = router.nowMs();
-    while (this.#dryAtMs < closedAtMs && !this.#consumer.hasEnded) await this.#ranDry.wait();
+    await this.#probeWhileBusy();
+  }
+
+  /**
+   * The workers of a busy queue often run out of known messages, and a watch would send each of them every change. Only a
+   * newer message continues the probing, because one that cannot be claimed is found again and again.
+   */
+  async #probeWhileBusy(): Promise<void> {
+    const consumer = this.#consumer;
+    let newestBefore: string;
+    // A position from a clock that was far ahead must not count for ever.
+    this.#newestFound = '';
+    do {
+      const sinceMs = consumer.router.nowMs();
+      while (this.#dryAtMs < sinceMs && !consumer.hasEnded) await this.#ranDry.wait();
+      if (consumer.hasEnded) return;
+      newestBefore = this.#newestFound;
+      await this.#probe('floor');
+    } while (this.#newestFound > newestBefore);
   }
 
   async #pollIfStalled(): Promise<void> {
