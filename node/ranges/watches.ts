@@ -116,7 +116,8 @@ export class Watches {
     const wantsHints = watcher.hinted !== undefined;
     // An idle watch must not leave the history window while it waits. Whole seconds let more requests be identical.
     const restMs = 1_000 * Math.floor(Math.min(watcher.restMs, limits.deadlineMsMax, windowMs / 4) / 1_000);
-    const name = `${since} ${first} ${end} ${withValues} ${acceptsVoidDeletions} ${wantsHints} ${restMs} ${from.length} ${to.length} ${from}${to}${resume ?? ''}`;
+    const options = `${withValues} ${acceptsVoidDeletions} ${wantsHints} ${restMs}`;
+    const name = `${since} ${first} ${end} ${options} ${from.length} ${to.length} ${from}${to}${resume ?? ''}`;
     const same = this.#byName.get(name);
     this.#count(watcher, 1);
     if (same !== undefined) return void same.watchers.push(watcher);
