@@ -3,6 +3,8 @@ import { failuresTolerated } from '../../client/diagnosis/diagnose.ts';
 import { ReplicaGroups } from '../../client/diagnosis/replicas.ts';
 import { encodeKey } from '../../client/keys/keys.ts';
 import { DtpError } from '../../client/wire/errors.ts';
+import { fieldsOf } from '../../client/wire/messages/fields.ts';
+import { Tag } from '../../client/wire/messages/messages.ts';
 import { undisturbedMs, type Client } from '../../node/testing/client.ts';
 import type { SimCluster } from '../../node/testing/cluster.ts';
 
@@ -29,19 +31,46 @@ export async function checkSurvival(cluster: SimCluster, client: Client): Promis
     void cluster.failures.push(
       `not-survived: the status promised ${promised} failures, and without ${killed.join(', ')}, ${what}`,
     );
-  const use = async (key: string): Promise<void> => {
+  const queriedTooLate = watchLateQueries(cluster);
+  const use = async ([partition, key]: [number, string]): Promise<void> => {
     const value = random.below(1e9);
     try {
       await db.set(key, value, { timeoutMs: undisturbedMs });
       if ((await db.get(key, { timeoutMs: undisturbedMs })) !== value) fail(`"${key}" lost its value`);
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;
+      if (error.code === 'outcome-unknown' && queriedTooLate.delete(partition)) return use([partition, key]);
       fail(`"${key}" fails with ${error.code}: ${error.message}`);
     }
   };
-  await Promise.all([...keys.values()].map(use));
+  await Promise.all([...keys].map(use));
   for (const id of killed) cluster.switchOn(id);
   return killed.length;
+}
+
+/**
+ * Collects the partitions whose first query for an outcome came after its view had rightly expired. A valid configuration
+ * keeps a view for longer than any call lasts. Some plans keep it for less time than a client needs to detect a dead node.
+ */
+function watchLateQueries({ rules, world, config }: SimCluster): Set<number> {
+  const keptUntilMs = world.nowMs + config.timing.outcomeRetentionMs / 2;
+  const firstQueries = new Map<number, string>();
+  const late = new Set<number>();
+  rules.push({
+    received({ from, process, connection, message }) {
+      if (from !== 'survivor' || message[0] !== Tag.resolve) return;
+      const { request, partitions } = fieldsOf(message);
+      for (const partition of partitions)
+        if (!firstQueries.has(partition)) firstQueries.set(partition, `${process} ${connection} ${request}`);
+    },
+    sent({ atMs, process, connection, message }) {
+      if (message[0] !== Tag.failed || atMs < keptUntilMs) return;
+      const { request, code } = fieldsOf(message);
+      for (const [partition, query] of firstQueries)
+        if (code === 'wrong-view' && query === `${process} ${connection} ${request}`) late.add(partition);
+    },
+  });
+  return late;
 }
 
 /** 0 if the status does not settle. */
