@@ -18,12 +18,19 @@ it('without regions, new clusters and changes have the placement of 0.3.0', asyn
   const { planFor } = await old<typeof plans>('client/admin/change-plan.js');
   const join = [{ id: 'x', url: 'ws://x:1', zone: 'a' }];
   const requests = [{ join }, { join, drain: ['n2'] }, { drain: ['n3'] }, { replicas: 3 }, { zones: { n1: 'b' } }];
+  let waitingJoins = 0;
   const property = fc.property(views(['']), fc.constantFrom(...requests), (view, request) => {
     expect(chain.firstListOf(view)).toStrictEqual(chainOf(view));
     const full = founded(view);
-    expect(plans.planFor(full, request).proposal).toStrictEqual(planFor(full, request).proposal);
+    // A member that would turn a chain into a ring waits for the other zones, unless the ring is asked for.
+    const { remarks } = plans.planFor(full, request);
+    const waits = full.placement === 'chain' && remarks.some((line) => line.startsWith('x waits without partitions'));
+    if (waits) waitingJoins++;
+    const ours = plans.planFor(full, waits ? { ...request, placement: 'ring' } : request);
+    expect(ours.proposal).toStrictEqual(planFor(full, request).proposal);
   });
   fc.assert(property, { seed: 54, numRuns: 80 });
+  expect(waitingJoins).toBeGreaterThan(0);
 });
 
 it('0.3.0 derives the same routes from the first view, with or without regions', async () => {
