@@ -123,10 +123,11 @@ export class TypesPage {
     const parameters = declaration.typeParameters ? `<${declaration.typeParameters.map(print).join(', ')}>` : '';
     if (ts.isClassDeclaration(declaration)) {
       const constructors = constructed.test(name) ? declaration.members.filter(ts.isConstructorDeclaration) : [];
-      return Promise.all([
+      const signatures = constructors.map((each) => signature(`new ${name}`, this.#declarations.afterName(each, used)));
+      return [
         [`class ${name}${parameters}`, ...(declaration.heritageClauses ?? []).map(print)].join(' '),
-        ...constructors.map((each) => signature(`new ${name}`, this.#declarations.afterName(each, used))),
-      ]);
+        ...(await Promise.all(signatures)),
+      ];
     }
     const unnamed = declaration.members.filter((member) => member.name === undefined).map(print);
     if (unnamed.length > 0) return [await formatted(`interface ${name}${parameters} { ${unnamed.join('; ')} }`)];
