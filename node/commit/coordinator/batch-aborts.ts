@@ -18,7 +18,7 @@ export function refusalOfMember({ readKeys, writeKeys }: ParsedBody, refusal: Re
 /** The fixed cost of a batch, relative to the cost of sending one member again. */
 const relativeBatchCost = 0.25;
 /** In transactions. It is short, so that batches grow soon after contention has ended. */
-const window = 64;
+const window = 32;
 
 /**
  * A coordinator cannot validate the reads of a group to which it does not belong, so any member may abort a batch on two
