@@ -19,7 +19,7 @@ interface Options {
 }
 
 /** Shares of one core. */
-interface Usage {
+export interface Usage {
   readonly kind: Kind;
   readonly nodes: readonly number[];
   readonly client: number;

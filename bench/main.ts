@@ -16,6 +16,7 @@ import { registerIndexes } from './layers/command.ts';
 import { registerCompaction } from './compaction.ts';
 import { registerGateway } from './gateway/command.ts';
 import { registerLedger } from './ledger/command.ts';
+import { registerManual } from './manual/command.ts';
 import { registerMembers } from './members/command.ts';
 import { registerLostNode } from './members/lost-node.ts';
 import { registerMicro } from './micro/command.ts';
@@ -43,6 +44,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- --workload put --callers 1,64 --seconds 10
   npm run bench -- --target dtp,etcd,zookeeper --callers 64
   npm run bench -- compare old.json new.json
+  npm run bench -- manual --section order-entry
   npm run bench -- release --row put,put-1
   npm run bench -- growth --nodes 3,7
   npm run bench -- scale --nodes 3,21 --operation put,transfer
@@ -77,6 +79,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- protocols --out bench-results`);
 registerFigures(program);
 registerCompare(program);
+registerManual(program);
 registerRelease(program);
 registerGrowth(program);
 registerScale(program);

@@ -3,6 +3,7 @@ import { Option, type Command } from 'commander';
 import { whole, wholes } from '../options.ts';
 import { milliseconds, number, say, table } from '../report/table.ts';
 import { benchmark, type BenchmarkRun } from '../runner/command.ts';
+import { steadyOption } from '../runner/warm-up.ts';
 import {
   measureIdle,
   measureMemoryOpen,
@@ -21,6 +22,7 @@ import { Workers } from './workers.ts';
 export function registerEmbedded(program: Command): void {
   benchmark(program, 'embedded', measure)
     .description('open(directory) beside better-sqlite3 and lmdb: rates, time to open, memory, idle load, takeover')
+    .addOption(steadyOption())
     .option('--seconds <n>', 'length of each run', whole(1, 600), 1)
     .option('--rounds <n>', 'runs of each store; also the number of takeovers', whole(1, 100), 3)
     .option('--warm-up-seconds <n>', 'unmeasured load on each store before each row', whole(1, 600), 5)
@@ -37,7 +39,7 @@ async function measure(settings: Settings, run: BenchmarkRun): Promise<void> {
   const contenders = await openContenders(workers, sqlite);
   const unused = settings.only === undefined ? await openContenders(workers, sqlite) : [];
   const [rates, idle] = await Promise.all([
-    measureRates(contenders, settings),
+    measureRates(contenders, settings, run.warmUps),
     Promise.all(unused.map((contender) => measureIdle(contender, settings))),
   ]);
   say(`\n${rateTable(contenders, rates)}\n`);

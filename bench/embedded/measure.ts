@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { spreadOf, type Spread } from '../report/spread.ts';
 import { alternate, medianOf } from '../runner/rounds.ts';
+import type { WarmUps } from '../runner/warm-up.ts';
 import type { WorkloadName } from '../workloads/registry.ts';
 import type { StoreName } from './stores.ts';
 import type { Worker, Workers } from './workers.ts';
@@ -30,12 +31,14 @@ export interface Rate {
   readonly callers: number;
   readonly title: string;
   readonly perSecond: Spread;
+  readonly turns: readonly { readonly perSecond: number }[];
   /** For each call, in the calling process. */
   readonly processorMicroseconds: number;
 }
 
 const valueBytes = 100;
 export const workloads: readonly WorkloadName[] = ['get', 'put', 'transfer'];
+const warmSliceMs = 500;
 const takeoverRunMs = 1_000;
 /** By then the first checkpoint is taken, and V8 has collected the garbage of loading. */
 export const settleMs = 15_000;
@@ -58,19 +61,29 @@ async function verify({ title, worker }: Pick<Contender, 'title' | 'worker'>, wo
   if (fault !== undefined) throw new Error(`${title}, ${workload}: ${fault}`);
 }
 
-export async function measureRates(contenders: readonly Contender[], settings: Settings): Promise<Rate[]> {
+export async function measureRates(
+  contenders: readonly Contender[],
+  settings: Settings,
+  warmUps: WarmUps,
+): Promise<Rate[]> {
   const rates: Rate[] = [];
   for (const workload of settings.only === undefined ? workloads : [settings.only]) {
     for (const { worker } of contenders) await worker.call('prepare', workload, settings.keys, valueBytes);
     for (const callers of settings.callers) {
-      for (const { worker } of contenders) await worker.call('run', workload, callers, settings.warmUpSeconds * 1_000);
+      for (const { title, worker } of contenders) {
+        await warmUps.run(
+          `${title} (${workload}, ${callers} at once)`,
+          () => worker.call('run', workload, callers, warmSliceMs),
+          (slices) => slices * warmSliceMs < settings.warmUpSeconds * 1_000,
+        );
+      }
       const all = await alternate(contenders, settings, ({ worker }) =>
         worker.call('run', workload, callers, settings.seconds * 1_000),
       );
       for (const [i, turns] of all.entries()) {
         const perSecond = spreadOf(turns.map((turn) => turn.perSecond));
         const processorMicroseconds = medianOf(turns, 'processorMicroseconds');
-        rates.push({ workload, callers, title: contenders[i]!.title, perSecond, processorMicroseconds });
+        rates.push({ workload, callers, title: contenders[i]!.title, perSecond, turns, processorMicroseconds });
       }
     }
     for (const contender of contenders) await verify(contender, workload);

@@ -1,6 +1,7 @@
 /** The embedded stores that are compared. Each flushes a write to disk before it acknowledges it. */
 import { createRequire } from 'node:module';
 import path from 'node:path';
+import { presentCheckout } from '../runner/builds.ts';
 import { DtpSession } from '../targets/dtp.ts';
 import type { Entries, Session } from '../targets/session.ts';
 import { open } from '../../client/index.ts';
@@ -16,11 +17,13 @@ interface Sqlite {
 }
 
 const require = createRequire(import.meta.url);
+/** Looks among the libraries of the integration tests first, and then in the checkout's own packages. */
+const requireLibrary = createRequire(path.join(presentCheckout, '.ci', 'libraries', 'package.json'));
 
 /** Null if better-sqlite3 is not installed. */
 export function sqliteVersion(): string | null {
   try {
-    return (require('better-sqlite3/package.json') as { version: string }).version;
+    return (requireLibrary('better-sqlite3/package.json') as { version: string }).version;
   } catch {
     return null;
   }
@@ -34,7 +37,7 @@ export const stores: Readonly<Record<StoreName, (directory: string) => Promise<S
 
 /** Its calls are synchronous, so concurrent callers take turns, and each write is its own transaction. */
 function openSqlite(directory: string): Session {
-  const db = new (require('better-sqlite3') as new (file: string) => Sqlite)(path.join(directory, 'data.sqlite'));
+  const db = new (requireLibrary('better-sqlite3') as new (file: string) => Sqlite)(path.join(directory, 'data.sqlite'));
   db.exec('pragma journal_mode = wal; pragma synchronous = full');
   db.exec('create table if not exists rows (key text primary key, value blob) without rowid');
   const select = db.prepare('select value from rows where key = ?').pluck();

@@ -9,6 +9,7 @@ import { below, timeCalls, writeInBatches } from '../runner/calls.ts';
 import { benchmark, type BenchmarkRun } from '../runner/command.ts';
 import { alternate, medianOf, ratiosOf, withRange } from '../runner/rounds.ts';
 import type { Site } from '../runner/stage.ts';
+import { steadyOption } from '../runner/warm-up.ts';
 
 interface Options {
   readonly row: readonly string[];
@@ -86,6 +87,11 @@ async function measure({ row, calls, keys, rounds, baseline }: Options, run: Ben
     say(`${name} ...`);
     const { callers, share, writes, call } = workloads[name] as Workload;
     const turn = { callers, count: Math.ceil(calls * share), settle: () => sleep(writes ? settleMs : 0) };
+    for (const { name: cluster, db } of contenders) {
+      await run.warmUps.run(`${cluster} (${name})`, () =>
+        timeCalls({ callers, turnMs: 700, usedMs: () => 0 }, () => call(db, () => below(keys))),
+      );
+    }
     const [plain = [], ...others] = await alternate(contenders, { rounds, warmUp: true, together: true }, (site) =>
       timeCalls({ ...turn, usedMs: site.cluster.processorMs }, () => call(site.db, () => below(keys))),
     );
@@ -100,6 +106,7 @@ export function registerEncryption(command: Command): void {
   const names = Object.keys(workloads);
   benchmark(command, 'encryption', measure)
     .description('the nodes’ processor time with and without encryption at rest')
+    .addOption(steadyOption())
     .addOption(new Option('--row <names...>', 'the calls to measure').choices(names).default(names))
     .option(
       '--calls <n>',

@@ -13,6 +13,7 @@ import { whole, wholes, word, words } from '../options.ts';
 import { milliseconds, number, say } from '../report/table.ts';
 import { benchmark, requireAvailable, type BenchmarkRun } from '../runner/command.ts';
 import type { Stage } from '../runner/stage.ts';
+import { steadyOption, type WarmUps } from '../runner/warm-up.ts';
 import { targets } from '../targets/registry.ts';
 import { targetNames, type TargetName } from '../targets/target.ts';
 import { definitionOf, definitions, workloadNames, type WorkloadName } from '../workloads/registry.ts';
@@ -33,7 +34,9 @@ interface Options {
   readonly rounds: number;
   readonly seconds: number;
   readonly warmSeconds: number;
+  readonly steadySeconds: number;
   readonly suite?: true;
+  readonly headline?: true;
   readonly keys: number;
   readonly valueBytes: number;
   readonly distribution: Distribution;
@@ -47,14 +50,22 @@ const openCallers = 1_000;
 /** V8 and the JVM have most of their compiling to do in the first workload: that has so many warm-ups more. */
 const firstWarmUpFactor = 5;
 
-/** The rows of the manual's comparison: workloads, and their callers. */
+/** These servers compile nothing while they run, so a warm-up that waits for a steady rate needs only a short minimum. */
+const precompiled: readonly TargetName[] = ['etcd', 'redis', 'postgres', 'mongodb'];
+const precompiledWarmSeconds = 3;
+
+/** The rows of the manual's comparison. Transfers get the long first warm-up, because they both read and write. */
+const headline = [['transfer', [64, 1]], ['put', [64, 1]], ['get', [64]], ['put-10k', [64]]] as const;
+
+/** The rows of the wide comparison: workloads, and their callers. */
 const suite = [
   ['put', [64, 1]], ['get', [64]], ['transfer', [64, 256, 1]], ['hot', [64]], ['call', [64, 256]], ['get-10k', [64]], ['put-10k', [64]],
 ] as const;
 
 function planOf(options: Options): Series[] {
   const closed = (counts: readonly number[]): Series['loads'] => counts.map((callers) => ({ callers }));
-  if (options.suite) return suite.map(([workload, callers]) => ({ workload, loads: closed(callers) }));
+  const preset = options.suite ? suite : options.headline && headline;
+  if (preset) return preset.map(([workload, callers]) => ({ workload, loads: closed(callers) }));
   const open = options.rate.map((perSecond) => ({ callers: openCallers, perSecond }));
   return options.workload.map((workload) => ({ workload, loads: open.length > 0 ? open : closed(options.callers) }));
 }
@@ -72,8 +83,10 @@ class Session {
   readonly about = new Map<TargetName, Report['targets'][number]>();
   readonly #options: Options;
   readonly #stands: Stand[] = [];
+  readonly #warmUps: WarmUps;
 
-  constructor(options: Options) {
+  constructor(options: Options, warmUps: WarmUps) {
+    this.#warmUps = warmUps;
     this.#options = options;
   }
 
@@ -90,12 +103,14 @@ class Session {
   }
 
   async #prepare(stand: Stand, series: Series): Promise<void> {
-    const { keys, valueBytes, distribution, warmSeconds } = this.#options;
+    const { keys, valueBytes, distribution, warmSeconds, steadySeconds } = this.#options;
     const [{ target, load, running }, { workload }] = [stand, series];
     say(`filling and warming up ${targets[target].title} for ${workload} ...`);
     const isCold = !this.fills.some((fill) => fill.target === target);
     this.fills.push({ target, workload, round: 0, ...await load.prepare(running.address, workload, { keys, valueBytes, distribution }) });
-    await warmUp(stand, series, (isCold ? 1 + firstWarmUpFactor : 1) * warmSeconds * 1_000);
+    const seconds = (isCold ? 1 + firstWarmUpFactor : 1) * warmSeconds;
+    const secondsMax = steadySeconds > 0 && precompiled.includes(target) ? precompiledWarmSeconds : Infinity;
+    await warmUp(stand, series, Math.min(seconds, secondsMax) * 1_000, this.#warmUps);
   }
 
   async #measure(series: Series): Promise<void> {
@@ -118,7 +133,7 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
   requireAvailable(...options.target.map((name) => targets[name].missing()));
   const inMemory = `--suite compares flushed writes, and ${os.tmpdir()} is in memory; set TMPDIR to a directory on a disk`;
   requireAvailable(options.suite && run.machine.isInMemory === true ? inMemory : null);
-  const session = new Session(options);
+  const session = new Session(options, run.warmUps);
   await session.run(run, planOf(options));
   const { faults, fills, measurements, about } = session;
   const figures = summarize(measurements);
@@ -132,12 +147,14 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
 export function registerFigures(program: Command): void {
   benchmark(program, 'figures', measure, { isDefault: true })
     .description('throughput, latency and resource cost of calls (default)')
+    .addOption(steadyOption())
     .addHelpText('after', `\nWorkloads:\n${workloadNames.map((name) => `  ${name.padEnd(10)} ${definitions[name].meaning}`).join('\n')}\n\nTargets:\n${targetNames.map((name) => `  ${name.padEnd(10)} ${targets[name].title}: ${targets[name].promise}`).join('\n')}`)
     .addOption(new Option('--target <list>', `of ${targetNames.join(', ')}`).argParser(words(targetNames)).default(['dtp'], 'dtp'))
     .addOption(new Option('--workload <list>', `of ${workloadNames.join(', ')}`).argParser(words(workloadNames)).default(['put', 'transfer'], 'put,transfer'))
     .addOption(new Option('--callers <list>', 'numbers of concurrent callers in a closed loop').argParser(wholes(1, 10_000)).default([1, 16, 64, 256], '1,16,64,256'))
     .addOption(new Option('--rate <list>', "use an open loop at these rates per second; latency counts from a call's scheduled start").argParser(wholes(1, 1_000_000)).default([], 'a closed loop'))
-    .addOption(new Option('--suite', 'run the workloads and caller counts used in the manual').conflicts(['workload', 'callers', 'rate']))
+    .addOption(new Option('--suite', 'run a wide choice of workloads and caller counts').conflicts(['workload', 'callers', 'rate']))
+    .addOption(new Option('--headline', 'run those that the manual shows').conflicts(['workload', 'callers', 'rate', 'suite']))
     .option('--rounds <n>', 'number of rounds; each measures every target', whole(1, 100), 3)
     .option('--seconds <n>', 'length of each measurement', whole(1, 3_600), 5)
     .option('--warm-seconds <n>', 'processor time that each target uses to warm up for a workload', whole(0, 600), 5)

@@ -1,5 +1,5 @@
 /**
- * Formats a comparison of targets as tables for the manual. Ratios are computed within each round, because the
+ * Formats a comparison of targets as Markdown tables. Ratios are computed within each round, because the
  * machine's speed varies between rounds.
  */
 import { failedIn } from '../load/recorder.ts';

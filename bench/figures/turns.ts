@@ -1,5 +1,6 @@
 /** Warms up running targets for one workload, and measures them in turns. */
 import { alternate } from '../runner/rounds.ts';
+import { WarmUps } from '../runner/warm-up.ts';
 import type { WorkloadName } from '../workloads/registry.ts';
 import type { Measurement, Stand } from './measure.ts';
 
@@ -21,19 +22,20 @@ export const warmCallers = 64;
  * compiled. Wall time is used only where processor time is unavailable.
  */
 export async function warmUp(
-  stand: Pick<Stand, 'measure' | 'usedMs'>,
+  stand: Pick<Stand, 'target' | 'measure' | 'usedMs'>,
   { workload, loads }: Series,
   warmMs: number,
+  warmUps = new WarmUps(),
 ): Promise<void> {
   const usedMs = Number.isNaN(stand.usedMs()) ? () => performance.now() : () => stand.usedMs();
   for (const { callers, perSecond } of loads) {
-    for (const fromMs = usedMs(); usedMs() - fromMs < warmMs;) {
-      await stand.measure(workload, 0, {
-        callers: perSecond === undefined ? callers : warmCallers,
-        warmUpMs: 0,
-        measureMs: warmSliceMs,
-      });
-    }
+    const fromMs = usedMs();
+    const run = { callers: perSecond === undefined ? callers : warmCallers, warmUpMs: 0, measureMs: warmSliceMs };
+    await warmUps.run(
+      `${stand.target} (${workload}, ${run.callers} at once)`,
+      async () => (await stand.measure(workload, 0, run)).result,
+      () => usedMs() - fromMs < warmMs,
+    );
   }
 }
 

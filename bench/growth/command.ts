@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { whole, wholes, words } from '../options.ts';
 import { say } from '../report/table.ts';
 import { benchmark, type BenchmarkRun } from '../runner/command.ts';
+import { steadyOption } from '../runner/warm-up.ts';
 import { measureGrowth, type GrowthOptions } from './measure.ts';
 import { growthPicture, growthTable } from './report.ts';
 
@@ -35,6 +36,7 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
 export function registerGrowth(command: Command): void {
   benchmark(command, 'growth', measure)
     .description('processor time, frames, messages and flushes per call, by number of nodes')
+    .addOption(steadyOption())
     .option('--nodes <list>', 'cluster sizes; the first is the baseline', wholes(1, 64), [3, 7])
     .option('--workload <list>', `any of ${workloads.join(', ')}`, words(workloads), ['put', 'transfer'])
     .option('--callers <n>', 'number of concurrent callers under the equal load', whole(1, 10_000), 64)

@@ -12,7 +12,8 @@ import { failedIn } from '../load/recorder.ts';
 import { spreadOf, type Spread } from '../report/spread.ts';
 import { say } from '../report/table.ts';
 import { alternate, ratiosOf, sumOf } from '../runner/rounds.ts';
-import type { Stage } from '../runner/stage.ts';
+import type { BenchmarkRun } from '../runner/command.ts';
+import type { WarmUps } from '../runner/warm-up.ts';
 import { assertVerified } from '../runner/windows.ts';
 import { processorMs, processorMsOf } from '../usage.ts';
 import type { WorkloadName } from '../workloads/registry.ts';
@@ -47,6 +48,7 @@ export interface GrowthFigures {
   readonly processorUs: Spread;
   /** Processor time relative to the first cluster, computed for each pair of measurements. */
   readonly ratio: Spread;
+  readonly turns: readonly Pick<Turn, 'perSecond' | 'processorUs'>[];
   /** Frames that nodes received, including those from clients. */
   readonly frames: number;
   /** Messages between nodes. A bundle counts as one. */
@@ -106,10 +108,18 @@ interface Subject {
   readonly load: Load;
 }
 
-async function warmUp({ cluster, load }: Subject, callers: number, options: GrowthOptions): Promise<void> {
+async function warmUp(
+  { nodes, cluster, load }: Subject,
+  callers: number,
+  options: GrowthOptions,
+  warmUps: WarmUps,
+): Promise<void> {
   const untilMs = cluster.pids.map((pid) => [pid, processorMs(pid) + options.warmSeconds * 1_000] as const);
-  while (untilMs.some(([pid, ms]) => processorMs(pid) < ms))
-    await load.run({ callers, warmUpMs: 0, measureMs: options.turnSeconds * 1_000 });
+  await warmUps.run(
+    `${nodes} nodes`,
+    () => load.run({ callers, warmUpMs: 0, measureMs: options.turnSeconds * 1_000 }),
+    () => untilMs.some(([pid, ms]) => processorMs(pid) < ms),
+  );
 }
 
 async function takeTurn({ cluster, load }: Subject, callers: number, { turnSeconds }: GrowthOptions): Promise<Turn> {
@@ -125,17 +135,13 @@ async function takeTurn({ cluster, load }: Subject, callers: number, { turnSecon
 }
 
 export async function measureGrowth(
-  stage: Stage,
+  run: BenchmarkRun,
   loads: GrowthLoad[],
   options: GrowthOptions,
 ): Promise<GrowthFigures[]> {
   const subjects: Subject[] = [];
   for (const nodes of options.nodes)
-    subjects.push({
-      nodes,
-      cluster: stage.own(await LocalCluster.start({ size: nodes })),
-      load: stage.own(new Load()),
-    });
+    subjects.push({ nodes, cluster: run.own(await LocalCluster.start({ size: nodes })), load: run.own(new Load()) });
   const data = { keys: options.keys, valueBytes: options.valueBytes, distribution: 'uniform' } as const;
   const figures: GrowthFigures[] = [];
   for (const workload of options.workload) {
@@ -143,7 +149,7 @@ export async function measureGrowth(
     for (const { name, callersOf } of loads) {
       say(`${workload}: ${name} ...`);
       // Warm up again for each load, because different nodes may coordinate under it.
-      for (const subject of subjects) await warmUp(subject, callersOf(subject.nodes), options);
+      for (const subject of subjects) await warmUp(subject, callersOf(subject.nodes), options, run.warmUps);
       const turns = await alternate(subjects, { rounds: options.turns }, (subject) =>
         takeTurn(subject, callersOf(subject.nodes), options),
       );
@@ -166,6 +172,7 @@ function figuresOf(
     perSecond: spreadOf(turns.map(({ perSecond }) => perSecond)),
     processorUs: spreadOf(turns.map(({ processorUs }) => processorUs)),
     ratio: spreadOf(ratiosOf(turns, first, 'processorUs')),
+    turns: turns.map(({ perSecond, processorUs }) => ({ perSecond, processorUs })),
     frames: count('frames') / calls,
     messages: count('messages') / calls,
     flushes: count('flushes') / calls,

@@ -7,6 +7,7 @@ import { number, say, table } from '../report/table.ts';
 import { presentCheckout } from '../runner/builds.ts';
 import { benchmark, requireAvailable, type BenchmarkRun } from '../runner/command.ts';
 import { alternate, medianOf, ratiosOf, sumOf, withRange } from '../runner/rounds.ts';
+import { steadyOption } from '../runner/warm-up.ts';
 import { postgres } from '../targets/postgres.ts';
 import { startPostgres } from '../workflows/postgres.ts';
 import { OrderEntry } from './application.ts';
@@ -76,7 +77,7 @@ async function compare(options: Options, run: BenchmarkRun): Promise<void> {
   for (const target of chosen) {
     say(`Loading and warming up ${target}.`);
     const contender = await start(target, options, run);
-    await contender.warmUp(callers, isPostgres(target) ? Math.min(warmUp, postgresWarmUpSeconds) : warmUp);
+    await contender.warmUp(callers, isPostgres(target) ? Math.min(warmUp, postgresWarmUpSeconds) : warmUp, run.warmUps);
     contenders.push(contender);
   }
   const turns = await alternate(contenders, { rounds }, (contender) => contender.turn(callers, seconds));
@@ -95,6 +96,7 @@ async function compare(options: Options, run: BenchmarkRun): Promise<void> {
 export function registerOrderEntry(command: Command): void {
   benchmark(command, 'order-entry', compare)
     .description('an application with the transactions of TPC-C, beside 0.4.0 and PostgreSQL with two standbys')
+    .addOption(steadyOption())
     .option(
       '--target <names>',
       'styles of the application, and isolation levels of PostgreSQL',

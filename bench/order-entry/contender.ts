@@ -1,9 +1,10 @@
 /** One database under the order-entry load, and the tally of its calls. */
 import { latencies, percentileMs, record } from '../load/histogram.ts';
+import type { WarmUps } from '../runner/warm-up.ts';
 import { processorMsOf, processorMsWith } from '../usage.ts';
 import { perform, upTo, type Application, type Inputs, type Kind } from './inputs.ts';
 
-export type Turn = Readonly<Record<'perSecond' | 'calls' | 'serverMs' | 'clientMs', number>>;
+export type Turn = Readonly<Record<'perSecond' | 'p99Ms' | 'calls' | 'serverMs' | 'clientMs', number>>;
 export type KindFigures = { readonly kind: Kind | 'all' } & Readonly<
   Record<'calls' | 'runs' | 'medianMs' | 'p99Ms', number>
 >;
@@ -25,9 +26,14 @@ export class Contender {
     this.#inputs = inputs;
   }
 
-  async warmUp(callers: number, seconds: number): Promise<void> {
+  async warmUp(callers: number, seconds: number, warmUps: WarmUps): Promise<void> {
     await this.#handles[0]!.load();
-    await this.turn(callers, seconds);
+    const endMs = performance.now() + 1_000 * seconds;
+    await warmUps.run(
+      this.name,
+      () => this.turn(callers, 1),
+      () => performance.now() < endMs,
+    );
     this.#tallies.clear();
   }
 
@@ -35,17 +41,21 @@ export class Contender {
   async turn(callers: number, seconds: number): Promise<Turn> {
     const [serverMs, clientMs] = [processorMsOf(this.#pids), processorMsWith([])];
     const endMs = performance.now() + 1_000 * seconds;
+    const times = latencies();
     let [calls, inTime] = [0, 0];
     await Promise.all(
       upTo(callers).map(async (caller) => {
         for (; performance.now() < endMs; calls++) {
+          const beganMs = performance.now();
           const hasSucceeded = await this.#call(this.#handles[caller % this.#handles.length]!);
+          record(times, performance.now() - beganMs);
           if (hasSucceeded && performance.now() < endMs) inTime++;
         }
       }),
     );
     return {
       perSecond: inTime / seconds,
+      p99Ms: percentileMs(times, 99),
       calls,
       clientMs: processorMsWith([]) - clientMs,
       serverMs: processorMsOf(this.#pids) - serverMs,

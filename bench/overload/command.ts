@@ -7,10 +7,11 @@ import { say, table } from '../report/table.ts';
 import { clientIn } from '../runner/builds.ts';
 import { benchmark, requireAvailable, type BenchmarkRun } from '../runner/command.ts';
 import { Stage } from '../runner/stage.ts';
+import { steadyOption, type WarmUps } from '../runner/warm-up.ts';
 import { DtpSession, startDtp } from '../targets/dtp.ts';
 import { etcd } from '../targets/etcd.ts';
 import { inSimulation, resources, workloads, type Setup } from './simulated.ts';
-import { measureCapacity, measureLoad, missedGoals, type Call, type Point, type Subject } from './traffic.ts';
+import { measureCapacity, measureLoad, missedGoals, rateOf, type Call, type Point, type Subject } from './traffic.ts';
 
 const parts = ['simulated', 'real', 'etcd'] as const;
 
@@ -28,7 +29,7 @@ interface Options {
   readonly slowNodes?: true;
 }
 
-interface Curve {
+export interface Curve {
   readonly chart: string;
   readonly name: string;
   readonly capacity: number;
@@ -61,7 +62,7 @@ async function* simulated(options: Options): AsyncGenerator<Curve> {
   }
 }
 
-async function* real(name: 'dtp-cluster' | 'etcd', options: Options): AsyncGenerator<Curve> {
+async function* real(name: 'dtp-cluster' | 'etcd', options: Options, warmUps: WarmUps): AsyncGenerator<Curve> {
   const { timeout: timeoutMs, percent = [50, 100, 200, 300] } = options;
   await using stage = new Stage();
   const nodeFlags = options.slowNodes === true ? ['--max-opt=0'] : [];
@@ -85,6 +86,7 @@ async function* real(name: 'dtp-cluster' | 'etcd', options: Options): AsyncGener
     floodingClients: options.clients,
     light: await newClient(),
   };
+  await warmUps.run(name, async () => ({ perSecond: await rateOf(subject, 256, 1_500) }));
   yield { chart: '3 real nodes, put', name, ...(await curveOf(subject, percent, options)) };
 }
 
@@ -118,7 +120,7 @@ function chartsOf(curves: readonly Curve[]): Chart[] {
   }));
 }
 
-function summaryOf(curves: readonly Curve[]): Chart {
+export function summaryOf(curves: readonly Curve[]): Chart {
   return {
     title: 'Overload',
     subtitle: 'Calls that succeed within their deadline, as multiples of the capacity',
@@ -138,7 +140,7 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
   for (const part of options.part) {
     for await (const curve of part === 'simulated'
       ? simulated(options)
-      : real(part === 'real' ? 'dtp-cluster' : part, options)) {
+      : real(part === 'real' ? 'dtp-cluster' : part, options, run.warmUps)) {
       curves.push(curve);
       say(`measured ${curve.chart}, ${curve.name}`);
       if (part !== 'etcd' && curve.points.some((point) => missedGoals(point, options.timeout).length > 0))
@@ -172,6 +174,7 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
 export function registerOverload(command: Command): void {
   benchmark(command, 'overload', measure)
     .description('calls that arrive at a fixed rate, up to ten times the capacity')
+    .addOption(steadyOption())
     .option('--part <names>', 'simulated nodes, real nodes, or etcd', words(parts), parts)
     .option('--nodes <counts>', 'sizes of the simulated clusters', wholes(3, 64), [3, 7])
     .option('--resource <names>', 'what limits the simulated nodes', words(resources), resources)

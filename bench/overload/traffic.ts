@@ -70,7 +70,7 @@ async function offer(
   };
 }
 
-async function rateOf({ nowMs, flood }: Subject, callers: number, forMs: number): Promise<number> {
+export async function rateOf({ nowMs, flood }: Subject, callers: number, forMs: number): Promise<number> {
   const beganMs = nowMs();
   let done = 0;
   const caller = async (): Promise<void> => {

@@ -10,6 +10,7 @@ import { milliseconds, number, say, table } from '../report/table.ts';
 import { timeCalls } from '../runner/calls.ts';
 import { benchmark, type BenchmarkRun } from '../runner/command.ts';
 import { alternate, medianOf, ratiosOf, withQuartiles } from '../runner/rounds.ts';
+import { steadyOption } from '../runner/warm-up.ts';
 import { processorMs } from '../usage.ts';
 import { Bank } from './bank.ts';
 import { contendersOf, type Contender } from './contenders.ts';
@@ -61,7 +62,13 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
   await bank.create(Math.max(1_000, callersMax));
   say(`Three nodes; ${servers.versions.join('; ')}`);
   const contenders = await contendersOf(bank, embedded);
-  for (const contender of contenders) await turnOf(contender, callersMax, 3 * options.turnMs);
+  for (const contender of contenders) {
+    await run.warmUps.run(
+      contender.name,
+      () => turnOf(contender, callersMax, options.turnMs),
+      (slices) => slices < 3,
+    );
+  }
   const comparisons = [];
   for (const callers of options.callers) comparisons.push(await compare(contenders, callers, options));
   const deaths = [];
@@ -79,6 +86,7 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
 export function registerParticipants(command: Command): void {
   benchmark(command, 'participants', measure)
     .description('tx.join against separate commits and hand-written two-phase commit; recovery after a client dies')
+    .addOption(steadyOption())
     .option('--callers <counts>', 'at once', wholes(1, 64), [1, 16])
     .option('--rounds <n>', 'of all contenders', whole(1, 1_000), 6)
     .option('--turn-ms <n>', 'of each contender in a round', whole(100, 60_000), 1_000)

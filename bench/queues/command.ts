@@ -8,12 +8,13 @@ import { number, say, table } from '../report/table.ts';
 import { benchmark, type BenchmarkRun } from '../runner/command.ts';
 import { alternate, medianOf } from '../runner/rounds.ts';
 import { Stage } from '../runner/stage.ts';
+import { steadyOption, type WarmUps } from '../runner/warm-up.ts';
 import { processorMsWith } from '../usage.ts';
 import type { Contender } from './contenders.ts';
 
 type Contenders = typeof import('./contenders.ts');
 
-interface Options {
+interface Flags {
   readonly figure: readonly ('rates' | 'backlog' | 'batches' | 'controls')[];
   readonly workers: readonly number[];
   readonly jobs: number;
@@ -22,6 +23,8 @@ interface Options {
   readonly seconds: number;
   readonly rounds: number;
 }
+
+type Options = Flags & { readonly warmUps: WarmUps };
 
 interface Turn {
   readonly rate: number;
@@ -76,7 +79,14 @@ async function compare(
     await contender.fill(result.done);
     return result;
   };
-  const turns = await alternate(rows, { ...options, warmUp: true }, turn);
+  for (const row of rows) {
+    await options.warmUps.run(
+      `${row.contender.title} (${row.setting || 'default'})`,
+      async () => ({ perSecond: (await turn(row)).rate }),
+      (slices) => slices < 1,
+    );
+  }
+  const turns = await alternate(rows, options, turn);
   return rows.map(({ workers, contender, setting }, i) => {
     const rates = turns[i]!.map(({ rate }) => rate);
     const figures = [median(rates), Math.min(...rates), Math.max(...rates), medianOf(turns[i]!, 'processorUs')];
@@ -157,13 +167,13 @@ async function measureControls(all: Contenders, stage: Stage, options: Options):
 
 const measures = { rates: measureRates, backlog: measureBacklog, batches: measureBatches, controls: measureControls };
 
-async function measure(options: Options, run: BenchmarkRun): Promise<void> {
+async function measure(options: Flags, run: BenchmarkRun): Promise<void> {
   // The other benchmarks need not load BullMQ and pg-boss.
   const all = await import('./contenders.ts');
   const results: Record<string, string[][][]> = {};
   for (const figure of options.figure) {
     await using stage = new Stage();
-    results[figure] = await measures[figure](all, stage, options);
+    results[figure] = await measures[figure](all, stage, { ...options, warmUps: run.warmUps });
     for (const each of results[figure]) say(`\n${table(each)}`);
   }
   run.write({ options, results });
@@ -172,6 +182,7 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
 export function registerQueues(program: Command): void {
   benchmark(program, 'queues', measure)
     .description('jobs per second against BullMQ and pg-boss, start latency, and large backlogs')
+    .addOption(steadyOption())
     .option('--figure <list>', 'of rates, backlog, batches, controls', words(Object.keys(measures)), ['rates'])
     .option('--workers <list>', 'handlers at once; backlog uses the last', wholes(1, 1_000), [1, 8, 64])
     .option('--jobs <n>', 'in the queue at the start of a turn', whole(2_000, 1_000_000), 10_000)

@@ -5,6 +5,7 @@ import { writeFiles, type Pictures } from '../report/files.ts';
 import { say } from '../report/table.ts';
 import { describeMachine, machine, type Machine } from '../usage.ts';
 import { Stage } from './stage.ts';
+import { WarmUps } from './warm-up.ts';
 
 const faultsShown = 20;
 
@@ -18,22 +19,34 @@ export function requireAvailable(...reasons: (string | null)[]): void {
 
 export class BenchmarkRun extends Stage {
   readonly machine: Machine = machine();
+  readonly warmUps: WarmUps;
+  readonly #faults: string[] = [];
   readonly #kind: string;
   readonly #settings: { readonly out: string };
 
-  constructor(kind: string, settings: { readonly out: string }) {
+  constructor(kind: string, settings: { readonly out: string; readonly steadySeconds?: number }) {
     super();
+    this.warmUps = new WarmUps(settings.steadySeconds);
     this.#kind = kind;
     this.#settings = settings;
   }
 
   write(fields: object, pictures?: Pictures): void {
-    const report = { format: 1, kind: this.#kind, machine: this.machine, settings: this.#settings, ...fields };
+    const report = {
+      format: 1,
+      kind: this.#kind,
+      machine: this.machine,
+      settings: this.#settings,
+      warmUps: this.warmUps.records,
+      faults: this.#faults,
+      ...fields,
+    };
     say(`Written: ${writeFiles(this.#settings.out, this.#kind, report, pictures).join(', ')}`);
   }
 
   /** Prints the result of the verification. Any fault makes the command fail. */
   reportFaults(faults: readonly string[]): void {
+    this.#faults.push(...faults.slice(0, faultsShown));
     if (faults.length === 0) return say('\nAll that was acknowledged is there.');
     say(`\n${faults.length} FAULTS:\n${faults.slice(0, faultsShown).join('\n')}`);
     process.exitCode = 1;

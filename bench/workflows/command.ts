@@ -11,6 +11,7 @@ import { timeCalls } from '../runner/calls.ts';
 import { benchmark, requireAvailable, type BenchmarkRun } from '../runner/command.ts';
 import { alternate, medianOf, ratiosOf, withRange } from '../runner/rounds.ts';
 import { callTimeoutMs } from '../runner/stage.ts';
+import { steadyOption } from '../runner/warm-up.ts';
 import { postgres } from '../targets/postgres.ts';
 import { processorMsWith } from '../usage.ts';
 import { dbosWorkflows, ourWorkflows, steps } from './contenders.ts';
@@ -22,6 +23,8 @@ interface Options {
   readonly rounds: number;
   readonly replicated?: boolean;
 }
+
+export type Turn = Readonly<Record<'perSecond' | 'usPerCall' | 'latencyMs', number>>;
 
 async function openEmbedded(run: BenchmarkRun): Promise<Database> {
   const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-workflows-'));
@@ -48,11 +51,11 @@ async function compare({ runs, rounds, replicated = false }: Options, run: Bench
     { name: 'writing PostgreSQL', once: ours.sql, against: 2 },
   ];
   const results: object[] = [];
-  let writes = 0;
+  const started = new Map<unknown, number>();
   for (const callers of [64, 1]) {
     const count = callers === 1 ? Math.ceil(runs / 10) : runs;
-    const warmUp = callers > 1;
-    const turns = await alternate(contenders, { rounds, warmUp }, async ({ name, once }) => {
+    const takeTurn = async ({ name, once }: (typeof contenders)[number]): Promise<Turn> => {
+      started.set(once, (started.get(once) ?? 0) + count);
       const usedMs = (): number =>
         processorMsWith(server.pids) + (name.startsWith('DBOS') ? 0 : (site?.cluster.processorMs() ?? 0));
       const latencies: number[] = [];
@@ -62,7 +65,15 @@ async function compare({ runs, rounds, replicated = false }: Options, run: Bench
         latencies.push(performance.now() - startMs);
       });
       return { ...turn, latencyMs: median(latencies) };
-    });
+    };
+    for (const contender of contenders) {
+      await run.warmUps.run(
+        `${contender.name} (${callers} at once)`,
+        () => takeTurn(contender),
+        (slices) => callers > 1 && slices < 1,
+      );
+    }
+    const turns = await alternate(contenders, { rounds }, takeTurn);
     const rows = contenders.map(({ name, against }, i) => [
       name,
       ...(['perSecond', 'latencyMs', 'usPerCall'] as const).map((field) => number(medianOf(turns[i]!, field))),
@@ -72,11 +83,14 @@ async function compare({ runs, rounds, replicated = false }: Options, run: Bench
       `\n${table([[`five steps, ${callers} at once`, 'runs/s', 'median ms', 'processor µs', 'of DBOS (range)'], ...rows])}`,
     );
     results.push(...contenders.map(({ name }, i) => ({ name, callers, turns: turns[i] })));
-    writes += steps.length * count * (rounds + Number(warmUp));
   }
+  const writesOf = (once: unknown): number => steps.length * (started.get(once) ?? 0);
+  const [keysWritten, rowsWritten] = [writesOf(ours.keys), writesOf(ours.sql) + writesOf(dbos.sql)];
   const [keys, { rowCount }] = [await db.count(['entries']), await server.pool.query('select from entries')];
   run.reportFaults(
-    keys === writes && rowCount === 2 * writes ? [] : [`${keys} of ${writes} keys, ${rowCount} of ${2 * writes} rows`],
+    keys === keysWritten && rowCount === rowsWritten
+      ? []
+      : [`${keys} of ${keysWritten} keys, ${rowCount} of ${rowsWritten} rows`],
   );
   run.write({ results });
 }
@@ -96,6 +110,7 @@ async function scale(options: { steps: number; sleeping: number }, run: Benchmar
 export function registerWorkflows(command: Command): void {
   benchmark(command, 'workflows', compare)
     .description('workflows of five steps, beside DBOS on PostgreSQL')
+    .addOption(steadyOption())
     .option('--runs <n>', 'number of runs in each turn; a single caller makes a tenth', whole(1, 1_000_000), 500)
     .option('--rounds <n>', 'number of turns of each measurement', whole(1, 1_000), 3)
     .option('--replicated', 'three nodes, and PostgreSQL with synchronous standbys');

@@ -14,7 +14,7 @@ function standOf(name: string, runs: string[], runMs = 0): Pick<Stand, 'measure'
     usedMs: () => 5_000 + runs.length * runMs,
     measure: async (_workload, round, { callers }) => {
       runs.push(`${name}${callers}`);
-      return { round } as Measurement;
+      return { round, result: { perSecond: 1 } } as Measurement;
     },
   };
 }

@@ -1,0 +1,235 @@
+/** The tables about clusters of real nodes. */
+import type { Report } from '../figures/report.ts';
+import type { GrowthFigures } from '../growth/measure.ts';
+import type { Usage } from '../idle.ts';
+import { failedIn, type LoopResult } from '../load/recorder.ts';
+import type { Turn } from '../order-entry/contender.ts';
+import { median } from '../report/spread.ts';
+import { number } from '../report/table.ts';
+import { ratiosOf, sumOf } from '../runner/rounds.ts';
+import type { FaultFigure, Timeline } from '../timeline/run.ts';
+import { figure, markdownTable, spread, spreadIn, type Table } from './section.ts';
+
+const verdict = (goal: number, isMet: boolean): string => `${goal}: ${isMet ? 'met' : '**missed**'}`;
+
+const workloadTitles: Record<string, string> = {
+  transfer: 'Two-key transfer',
+  put: 'Write',
+  get: 'Linearizable read',
+  'put-10k': 'Write of 10 KB',
+};
+
+function storesTable({ figures, measurements, targets }: Report, isDetailed: boolean): string {
+  const others = targets.filter(({ name }) => name !== 'dtp');
+  const rows = figures
+    .filter(({ target }) => target === 'dtp')
+    .map(({ workload, callers }) => {
+      const turnsOf = (target: string): LoopResult[] =>
+        measurements
+          .filter((each) => each.target === target && each.workload === workload && each.callers === callers)
+          .map(({ result }) => result);
+      const own = turnsOf('dtp');
+      return [
+        workloadTitles[workload]!,
+        String(callers),
+        ...(isDetailed ? [spreadIn(own, 'perSecond'), spreadIn(own, 'p99Ms')] : []),
+        ...others.map(({ name }) => ratioCell(ratiosOf(own, turnsOf(name), 'perSecond'))),
+      ];
+    });
+  return markdownTable(
+    [
+      'workload',
+      'callers',
+      ...(isDetailed ? ['calls/s', 'p99, ms'] : []),
+      ...others.map(({ title }) => `relative to ${title}`),
+    ],
+    rows,
+  );
+}
+
+/** A target can stall for a whole turn, which leaves that round without a ratio. */
+function ratioCell(ratios: readonly number[]): string {
+  const known = ratios.filter(Number.isFinite);
+  return (
+    spread(known) +
+    (known.length < ratios.length ? `; it stalled in ${ratios.length - known.length} of the rounds` : '')
+  );
+}
+
+function failedCalls(counts: readonly (readonly [name: string, count: number])[]): string {
+  const failed = counts.filter(([, count]) => count > 0).map(([name, count]) => `${number(count)} (${name})`);
+  return failed.length === 0 ? 'No call failed.' : `Failed calls: ${failed.join(', ')}.`;
+}
+
+export const stores: Table<Report> = {
+  name: 'stores',
+  sections: [
+    {
+      name: 'stores',
+      command:
+        'figures --headline --target dtp,etcd,zookeeper,redis --rounds 5 --seconds 1 --warm-seconds 6 --steady-seconds 10',
+      trial: '--rounds 1 --keys 200 --warm-seconds 0 --steady-seconds 0',
+      seconds: 370,
+    },
+  ],
+  text: ([report]) => {
+    const versions = report.targets
+      .filter(({ name }) => name !== 'dtp')
+      .map(({ title, version }) => `${title} ${/\d+(\.\d+)+/.exec(version)?.[0] ?? version}`);
+    const failed = failedCalls(report.figures.map((each) => [`${each.target}, ${each.workload}`, failedIn(each)]));
+    return `${storesTable(report, true)}\n\n${failed} The other stores were ${versions.join(', ')}.`;
+  },
+  headline: ([report]) => storesTable(report, false),
+};
+
+interface OrderEntryReport {
+  readonly results: readonly { name: string; turns: Turn[]; failures: Record<string, number> }[];
+}
+
+const orderEntryTitles: Record<string, string> = {
+  plain: 'Three nodes, plain',
+  tuned: 'Three nodes, tuned',
+  'plain-0.4.0': 'Release 0.4.0, plain',
+  'tuned-0.4.0': 'Release 0.4.0, tuned',
+  serializable: 'PostgreSQL, serializable',
+  committed: 'PostgreSQL, read committed',
+};
+const orderEntryGoals: Record<string, number> = { plain: 0.8, tuned: 1 };
+
+function orderEntryTable({ results }: OrderEntryReport, isDetailed: boolean): string {
+  const baseline = results.find(({ name }) => name === 'serializable')!.turns;
+  const rows = results.map(({ name, turns }) => {
+    const [ratios, goal] = [ratiosOf(turns, baseline, 'perSecond'), orderEntryGoals[name]];
+    const details = [
+      goal === undefined ? '–' : verdict(goal, median(ratios) >= goal),
+      spread(turns.map(({ serverMs, calls }) => serverMs / calls)),
+    ];
+    return [
+      orderEntryTitles[name]!,
+      spreadIn(turns, 'perSecond'),
+      spreadIn(turns, 'p99Ms'),
+      ratioCell(ratios),
+      ...(isDetailed ? details : []),
+    ];
+  });
+  return markdownTable(
+    [
+      'order entry',
+      'calls/s',
+      'p99, ms',
+      'relative to serializable',
+      ...(isDetailed ? ['goal', 'server ms per call'] : []),
+    ],
+    rows,
+  );
+}
+
+export const orderEntry: Table<OrderEntryReport> = {
+  name: 'order-entry',
+  sections: [
+    {
+      name: 'order-entry',
+      command: 'order-entry --rounds 4 --seconds 4 --warm-up 30 --steady-seconds 12',
+      trial: '--rounds 1 --seconds 2 --warm-up 0 --steady-seconds 1 --items 200 --warehouses 1 --callers 4',
+      seconds: 310,
+    },
+  ],
+  text: ([report]) =>
+    `${orderEntryTable(report, true)}\n\n${failedCalls(report.results.map(({ name, failures: errors }) => [name, failedIn({ errors })]))}`,
+  headline: ([report]) => orderEntryTable(report, false),
+};
+
+const growthGoal = 2;
+
+export const growth: Table<{ results: GrowthFigures[] }> = {
+  name: 'growth',
+  sections: [
+    {
+      name: 'growth',
+      command:
+        'growth --workload transfer --load proportional --proportional-callers 192 --warm-seconds 8 --steady-seconds 10',
+      trial: '--turns 1 --turn-seconds 1 --proportional-callers 6 --keys 500 --warm-seconds 0 --steady-seconds 1',
+      seconds: 110,
+    },
+  ],
+  text: ([{ results }]) => {
+    const rows = results.map(({ nodes, turns, ratio, errors }, i) => [
+      String(nodes),
+      spreadIn(turns, 'processorUs'),
+      spread(ratiosOf(turns, results[0]!.turns, 'processorUs')),
+      i === 0 ? '–' : verdict(growthGoal, ratio.median <= growthGoal),
+      number(errors),
+    ]);
+    return markdownTable(
+      ['nodes', 'processor µs per transfer', 'relative to three', 'goal, at most', 'failed calls'],
+      rows,
+    );
+  },
+};
+
+const eventsOf = ([timeline]: readonly Timeline[], kind: string): FaultFigure[] =>
+  timeline!.faults.filter(({ fault }) => fault === kind);
+
+export const failures: Table<{ timelines: Timeline[] }> = {
+  name: 'failures',
+  sections: [
+    {
+      name: 'failures',
+      command: 'timeline --calm-seconds 2',
+      trial: '--calm-seconds 1 --away-seconds 1 --keys 100 --rate 50',
+      seconds: 70,
+    },
+  ],
+  text: ([{ timelines }]) => {
+    const rows = ['killed', 'frozen'].map((kind) => {
+      const events = eventsOf(timelines, kind);
+      const agreedMs = events.flatMap(({ agreedAfterMs }) => agreedAfterMs ?? []);
+      return [
+        `A node is ${kind}`,
+        spreadIn(events, 'pauseMs'),
+        number(sumOf(events, 'errors')),
+        agreedMs.length < events.length ? 'Not always within 30 s' : spread(agreedMs),
+      ];
+    });
+    return markdownTable(
+      ['event', 'longest call, ms', 'failed calls', 'from its return until it matches the others, ms'],
+      rows,
+    );
+  },
+  headline: ([{ timelines }]) => {
+    const longest = (kind: string): string =>
+      figure(Math.max(...eventsOf(timelines, kind).map(({ pauseMs }) => pauseMs)));
+    const failed = failedCalls(timelines[0]!.faults.map(({ member, fault, errors }) => [`${member} ${fault}`, errors]));
+    return `The longest call took ${longest('killed')} ms when a node was killed, and ${longest('frozen')} ms when one froze. ${failed}`;
+  },
+};
+
+const idleTrial = '--count 5 --calm-seconds 0 --seconds 1';
+
+export const idle: Table<{ settings: { count: number }; usages: Usage[] }> = {
+  name: 'idle',
+  sections: [
+    {
+      name: 'idle-clients',
+      command: 'idle --kind clients --calm-seconds 10 --seconds 12',
+      trial: idleTrial,
+      seconds: 40,
+    },
+    {
+      name: 'idle-workers',
+      command: 'idle --kind workers --count 200 --calm-seconds 5 --seconds 10',
+      trial: idleTrial,
+      seconds: 25,
+    },
+  ],
+  text: (reports) =>
+    markdownTable(
+      ['what waits', 'percent of a core, per node'],
+      reports.flatMap(({ settings, usages }) =>
+        usages.map(({ kind, nodes }) => [
+          `${number(settings.count)} ${kind}`,
+          spread(nodes.map((share) => 100 * share)),
+        ]),
+      ),
+    ),
+};

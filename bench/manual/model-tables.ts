@@ -1,0 +1,71 @@
+/** The tables about simulated cluster sizes and distances. */
+import { clients, layouts, slowDiskMs, slowLinkMs } from '../networks/layout.ts';
+import { missesGoal, type Cell } from '../networks/simulated.ts';
+import type { ModelFigures } from '../scale/model.ts';
+import type { OperationName } from '../scale/operations.ts';
+import { modelPicture } from '../scale/report.ts';
+import { distinct, figure, markdownTable, type Section, type Table } from './section.ts';
+
+const operationTitles: Partial<Record<OperationName, string>> = {
+  get: 'Get',
+  put: 'Put',
+  'family-list': 'List of ten keys in a family',
+  list: 'List of ten plain keys, 64 callers in all',
+  transfer: 'Transfer without contention',
+  job: 'Job with `job.done`, in one queue',
+  'tuned-order-entry': 'Tuned order entry, a warehouse and two callers per node',
+};
+
+const modelled = (name: string, operations: readonly OperationName[], seconds: number): Section => ({
+  name: `scale-${name}`,
+  command: `scale --operation ${operations.join()}`,
+  trial: '--nodes 3 --calls 1',
+  seconds,
+});
+
+export const scale: Table<{ model: ModelFigures[] }> = {
+  name: 'scale',
+  isSimulated: true,
+  sections: [
+    modelled('keys', ['get', 'put', 'family-list', 'list'], 60),
+    modelled('transactions', ['transfer', 'job'], 70),
+    modelled('order-entry', ['tuned-order-entry'], 120),
+  ],
+  text: (reports) => {
+    const all = reports.flatMap(({ model }) => model);
+    const rows = distinct(all.map(({ operation }) => operation)).map((name) => [
+      operationTitles[name] ?? name,
+      ...all.filter(({ operation }) => operation === name).map(({ perSecond }) => figure(perSecond)),
+    ]);
+    return markdownTable(['modelled calls/s', ...distinct(all.map(({ nodes }) => `${nodes} nodes`))], rows);
+  },
+  plot: (reports) => modelPicture(reports.flatMap(({ model }) => model)),
+};
+
+const faultTitles = {
+  healthy: 'Healthy',
+  'link n1': `${slowLinkMs} ms more on n1's links`,
+  'disk n1': `${slowDiskMs} ms more on n1's disk`,
+  'down n1': 'n1 is down',
+};
+
+export const networks: Table<{ simulated: (Cell & { name: string })[] }> = {
+  name: 'networks',
+  isSimulated: true,
+  sections: [{ name: 'networks', command: 'networks --part simulated', trial: '--part simulated', seconds: 25 }],
+  text: ([{ simulated: cells }]) => {
+    const places = Object.keys(layouts);
+    const setsOf = (name: string): string =>
+      clients
+        .map((client) =>
+          cells.find((cell) => cell.name === name && cell.client === client && cell.call === 'set')!.ms.toFixed(1),
+        )
+        .join(', ');
+    const rows = Object.entries(faultTitles).map(([fault, title]) => [
+      title,
+      ...places.map((place) => setsOf(`${place}, ${fault}`)),
+    ]);
+    const met = cells.filter((cell) => !missesGoal(cell)).length;
+    return `${markdownTable(['ms per set beside n1, n2 and n3', ...places], rows)}\n\n${met} of ${cells.length} latencies meet their goal.`;
+  },
+};
