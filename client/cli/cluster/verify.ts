@@ -24,7 +24,7 @@ Columns:
   missing, older   keys that are absent or outdated on this node; anti-entropy repairs them
   different        keys with another value at the same version; this must never happen and is not repaired
   damaged          corrupt rows, which were taken out of service
-  doubtful         partitions that are out of sync; the node does not serve them until it has resynced
+  out of sync      partitions that may be incomplete; the node does not serve them until it has resynced
   to pull          size of the keys and values that the node must fetch from other replicas
 
 Exits with 0 only if all replicas of all partitions were compared and are identical, with 6 if they differ, and with 1
@@ -99,7 +99,7 @@ export function describe(found: Verification, tookMs: number, options: Pick<Veri
   const { dryRun, partitions } = options;
   const { paint, colors } = look;
   const { nodes, divergent, identical } = found;
-  const head = ['node', 'partitions', 'keys', 'missing', 'older', 'different', 'damaged', 'doubtful', 'to pull'];
+  const head = ['node', 'partitions', 'keys', 'missing', 'older', 'different', 'damaged', 'out of sync', 'to pull'];
   const rows = nodes.map(({ id, partitions: count, keys, missing, older, different, damaged, doubtful, bytes }) => [id, count, keys, missing, older, different, damaged, doubtful, size(bytes)]);
   const lines = [...table(head, rows, { paint }), ''];
   for (const { id, reason } of nodes.filter(({ reachable }) => !reachable)) lines.push(paint('yellow', `${id} could not be compared: ${reason ?? 'no reason is known'}`));
@@ -122,7 +122,7 @@ function describePartition({ partition, replicas, doubtful, misdigested, example
     const faults = [[missing, 'missing'], [older, 'older'], [different, 'different']] as const;
     return `${id} ${faults.filter(([count]) => count > 0).map(([count, name]) => `${count} ${name}`).join(', ')}`;
   });
-  const states = [...misdigested.map((id) => `${id} had wrong digests`), ...doubtful.map((id) => `${id} is doubtful`)];
+  const states = [...misdigested.map((id) => `${id} had wrong digests`), ...doubtful.map((id) => `${id} is out of sync`)];
   return [
     `partition ${partition}: ${[...counts, ...states].join(', ')}`,
     ...examples.map(({ key, versions }) => `  ${readable(key, { colors })}: ${Object.entries(versions).map(([id, version]) => `${id} ${version === 0 ? 'none' : version}`).join(', ')}`),
