@@ -9,7 +9,9 @@ export interface RateLimitStoreOptions extends AdapterOptions {
 }
 
 export interface Hits {
+  /** The client's requests in the current window. */
   totalHits: number;
+  /** When that window ends. */
   resetTime: Date | undefined;
 }
 
@@ -20,7 +22,9 @@ interface Waiter {
 
 /** Each limiter needs its own store with its own prefix. */
 export class RateLimitStore {
+  /** Separates the counters of several limiters. */
   readonly prefix: string;
+  /** Tells the limiter that all processes share the counters. */
   readonly localKeys = false;
   readonly #db: Promise<Database>;
   /** By client: the hits that wait for the commit in progress, and will share the next one. */
@@ -41,11 +45,13 @@ export class RateLimitStore {
     this.#windowMs = windowMs;
   }
 
+  /** Reads a client's count without changing it. */
   async get(client: string): Promise<Hits | undefined> {
     const entry = await (await this.#db).entry<number>(keyOf([this.prefix], client));
     return entry && { totalHits: entry.value, resetTime: entry.expiresAt };
   }
 
+  /** Counts a request, and resolves to the new count. */
   increment(client: string): Promise<Hits> {
     return new Promise((resolve, reject) => {
       const waiting = this.#waiting.get(client);
@@ -56,6 +62,7 @@ export class RateLimitStore {
     });
   }
 
+  /** Takes one request back. */
   async decrement(client: string): Promise<void> {
     try {
       await (await this.#db).add(keyOf([this.prefix], client), -1, { min: 0 });
@@ -65,10 +72,12 @@ export class RateLimitStore {
     }
   }
 
+  /** Deletes a client's counter. */
   async resetKey(client: string): Promise<void> {
     await (await this.#db).delete(keyOf([this.prefix], client));
   }
 
+  /** Deletes all counters of this store. */
   async resetAll(): Promise<void> {
     await (await this.#db).deleteAll([this.prefix]);
   }

@@ -17,7 +17,9 @@ export interface SessionStoreOptions extends AdapterOptions {
 }
 
 interface Serializer {
+  /** Turns a session into the text to store. */
   stringify(data: SessionData): string;
+  /** Reverses `stringify`. */
   parse(text: string): SessionData | Promise<SessionData>;
 }
 
@@ -52,6 +54,7 @@ export class SessionStore extends session.Store {
     this.#ttlMs = ttlMs;
   }
 
+  /** Reads a session, unless it has expired. */
   override get(id: string, callback: Callback<SessionData | null>): void {
     reply(callback, async () => {
       const item = await this.#items.get(id);
@@ -72,10 +75,12 @@ export class SessionStore extends session.Store {
     });
   }
 
+  /** Deletes a session. */
   override destroy(id: string, callback?: Callback): void {
     reply(callback, async () => void (await this.#items.delete(id)));
   }
 
+  /** Reads all sessions, by ID. */
   override all(callback: Callback<Record<string, SessionData>>): void {
     reply(callback, async () => {
       const sessions: [string, SessionData][] = [];
@@ -85,10 +90,12 @@ export class SessionStore extends session.Store {
     });
   }
 
+  /** Counts the sessions. */
   override length(callback: Callback<number>): void {
     reply(callback, async () => (await this.#items.names()).length);
   }
 
+  /** Deletes all sessions of this store. */
   override clear(callback?: Callback): void {
     reply(callback, () => this.#items.clear());
   }

@@ -16,6 +16,7 @@ export interface KeyvStoreOptions extends AdapterOptions {
 export class KeyvStore extends EventEmitter {
   /** Keyv offers `iterator()` only for a fixed list of dialects. It uses the name for nothing else. */
   readonly opts = { dialect: 'etcd', url: '' };
+  /** Separates the items of several Keyv instances. Keyv sets it. */
   namespace: string | undefined;
   readonly #db: Promise<Database>;
   readonly #prefix: string;
@@ -32,22 +33,27 @@ export class KeyvStore extends EventEmitter {
     this.#prefix = prefix;
   }
 
+  /** Resolves to undefined if the item is absent or has expired. */
   async get<Value>(key: string): Promise<Value | undefined> {
     return (await this.#items().get(key))?.value as Value | undefined;
   }
 
+  /** Reads several items, in the order of the keys. */
   getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
     return Promise.all(keys.map((key) => this.get<Value>(key)));
   }
 
+  /** Tests whether the item exists. */
   has(key: string): Promise<boolean> {
     return this.#items().has(key);
   }
 
+  /** Stores an item. Its time to live is in milliseconds. */
   set(key: string, value: unknown, ttl?: number | null): Promise<void> {
     return this.#items().set(key, value, (ttl ?? this.#ttl) || undefined);
   }
 
+  /** Resolves to whether the item existed. */
   delete(key: string): Promise<boolean> {
     return this.#items().delete(key);
   }
@@ -63,10 +69,12 @@ export class KeyvStore extends EventEmitter {
     });
   }
 
+  /** Deletes all items of the namespace. */
   clear(): Promise<void> {
     return this.#items().clear();
   }
 
+  /** Yields the keys and values of a namespace. */
   iterator<Value>(namespace?: string): AsyncGenerator<[string, Awaited<Value>], void> {
     return this.#items(namespace).entries() as AsyncGenerator<[string, Awaited<Value>], void>;
   }

@@ -67,6 +67,7 @@ export class CheckpointSaver extends BaseCheckpointSaver {
     return Math.floor(current ?? 0) + 1 + Math.random() / 2;
   }
 
+  /** Reads the checkpoint that `config` names, or the thread's latest. */
   async getTuple(config: Config): Promise<CheckpointTuple | undefined> {
     if (config.configurable?.['thread_id'] === undefined) return undefined;
     const id = getCheckpointId(config);
@@ -75,6 +76,7 @@ export class CheckpointSaver extends BaseCheckpointSaver {
     return row && this.#tuple(row.key as CheckpointKey, row.value);
   }
 
+  /** Yields the matching checkpoints. */
   async *list(config: Config, options: CheckpointListOptions = {}): AsyncGenerator<CheckpointTuple> {
     const { thread_id: thread, checkpoint_ns: namespace, checkpoint_id: id } = config.configurable ?? {};
     const before = options.before?.configurable?.['checkpoint_id'] as string | undefined;
@@ -100,6 +102,7 @@ export class CheckpointSaver extends BaseCheckpointSaver {
     }
   }
 
+  /** Stores a checkpoint, and resolves to the configuration that names it. */
   async put(
     config: Config,
     { channel_values: values, ...checkpoint }: Checkpoint,
@@ -120,6 +123,7 @@ export class CheckpointSaver extends BaseCheckpointSaver {
     return configOf(thread, namespace, checkpoint.id);
   }
 
+  /** Stores a task's pending writes for a checkpoint. */
   async putWrites(config: Config, writes: PendingWrite[], task: string, path = ''): Promise<void> {
     const thread = this.#threadOf(config);
     const prefix = [thread, 'write', namespaceOf(config), required(config, 'checkpoint_id'), task];

@@ -14,6 +14,7 @@ import { retryRequest, type RequestAttempt } from './retry-request.ts';
 
 /** A committed change of users or roles. */
 export interface AccessChange {
+  /** The version of the users and roles that includes the change. */
   readonly version: number;
   /**
    * Nodes that did not confirm the change within a second: they are down or unreachable, or reject this handle's login.

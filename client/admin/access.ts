@@ -13,6 +13,7 @@ import { randomBytes, saltBytes, verifierOf } from '../wire/auth/scram.ts';
 import { changeAccess, readAccess, recordOf, type AccessChange } from './access-changes.ts';
 
 export interface Role {
+  /** The name by which users refer to the role. */
   readonly name: string;
   /** Prefixes that the role may read. */
   readonly read: readonly Prefix[];
@@ -27,9 +28,13 @@ export interface Role {
 export type RoleRights = { readonly [Right in Exclude<keyof Role, 'name'>]?: Role[Right] | undefined };
 
 export interface User {
+  /** The name for logins and in the audit log. */
   readonly name: string;
+  /** The user has the permissions of all these roles. */
   readonly roles: readonly string[];
+  /** Whether the user can log in with a password. */
   readonly hasPassword: boolean;
+  /** The valid tokens, without their secrets. */
   readonly tokens: readonly { readonly id: string; readonly madeAt: Date }[];
   /** Whether a certificate with this name may log in. A date admits only certificates issued since then. */
   readonly certificate: boolean | Date;
@@ -56,6 +61,7 @@ export interface UserChange {
 }
 
 export interface NewToken extends AccessChange {
+  /** Identifies the token in listings and for `revokeToken`. It is not secret. */
   readonly id: string;
   /** The token can't be retrieved later. It is hidden from `console.log` and `JSON.stringify`. */
   readonly token: string;

@@ -28,10 +28,15 @@ export interface ChangePlan {
 
 /** The effect of a change on one node. All numbers are partition counts. */
 export interface NodePlan {
+  /** The node's ID. */
   readonly id: string;
+  /** The partitions that it stores now. */
   readonly before: number;
+  /** The partitions that it stores after the change. */
   readonly after: number;
+  /** The partitions that it must copy. */
   readonly gains: number;
+  /** The partitions that it gives up. */
   readonly loses: number;
 }
 

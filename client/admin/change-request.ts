@@ -37,10 +37,13 @@ export interface ShapeChangeRequest {
 }
 
 export interface JoiningNode {
+  /** An ID that the cluster has never used. */
   readonly id: string;
+  /** The address at which other nodes and clients reach it. */
   readonly url: string;
   /** Defaults to 1. */
   readonly weight?: number | undefined;
+  /** Its zone. By default it has none. */
   readonly zone?: string | null | undefined;
   /** Required if all members have a region; null joins without one. */
   readonly region?: string | null | undefined;

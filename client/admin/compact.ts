@@ -20,6 +20,7 @@ export interface CompactOptions {
 
 /** The sizes are sums over `nodes`. */
 export interface Compacted extends CompactedSizes {
+  /** The sizes on each node that was compacted. */
   readonly nodes: readonly (CompactedSizes & { readonly node: string })[];
   /** The nodes that are down, or whose release cannot compact. */
   readonly skipped: readonly { readonly node: string; readonly reason: string }[];

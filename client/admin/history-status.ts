@@ -4,6 +4,7 @@ import { decodeKey, type Key } from '../keys/keys.ts';
 export interface NodeHistory {
   /** The oldest version at which the node can read all its partitions. */
   readonly readableFrom: number;
+  /** The size of the old versions that the node keeps. */
   readonly bytes: number;
   /** Whether the key index is built. Until then the node serves only lists within one family. */
   readonly isIndexed: boolean;

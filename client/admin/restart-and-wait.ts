@@ -21,6 +21,7 @@ export interface RestartAndWaitOptions {
 }
 
 export interface Restarted {
+  /** The ID of the restarted node. */
   readonly node: string;
   /** The incarnation of the new process. */
   readonly incarnation: number;

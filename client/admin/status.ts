@@ -36,9 +36,11 @@ export interface NodeLevel {
 export interface NodeStatus extends Member {
   /** Whether the node answered this client. If not, `reason` says why and the status fields are absent. */
   readonly reachable: boolean;
+  /** Why the node did not answer. */
   readonly reason?: string;
   /** The software version. Nodes of 0.1.0 report neither this nor `level`; `upgradeIn` handles that. */
   readonly version?: string;
+  /** The feature levels of the cluster and of this node's software. */
   readonly level?: NodeLevel;
   /** Long-running jobs on this node. */
   readonly progress?: readonly Work[];
@@ -60,11 +62,13 @@ export interface NodeStatus extends Member {
   readonly membership?: ChangeStatus;
   /** What the node is healing or waiting to heal. Nodes before 0.4.0 report neither this nor `maintenance`. */
   readonly healing?: readonly HealingAction[];
+  /** The members that are in maintenance. */
   readonly maintenance?: readonly MaintenanceWindow[];
   /** The members that give no timely, durable votes to a majority. Nodes before 0.5.0 do not report this. */
   readonly unhealthy?: readonly UnhealthyMember[];
   /** The TLS state and unauthenticated connections. */
   readonly port?: PortStatus;
+  /** How far back the node can read, and the state of its clock and watches. */
   readonly history?: NodeHistory | null;
   /** Further status fields reported by the node. */
   readonly [detail: string]: unknown;

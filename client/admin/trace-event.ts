@@ -37,21 +37,27 @@ export type TraceDecision = 'commit' | 'abort' | 'undecided';
 export interface TraceEvent {
   /** Fractional milliseconds since 1970 on the node's clock, corrected where it contradicts the message order. */
   readonly atMs: number;
+  /** The node that recorded the event. */
   readonly node: string;
+  /** The kind of event. */
   readonly what: TraceEventKind;
   /** The message that was sent or received, or that waited for a forced write. */
   readonly message?: TraceMessage;
   /** The other node: the receiver, the sender, or the node that was lost or is waited for. */
   readonly peer?: string;
+  /** The transaction's commit protocol. */
   readonly protocol?: CommitProtocolName;
+  /** A replica's vote, or its reason to vote no. */
   readonly vote?: TraceVote;
   /** The timestamp that was voted or proposed. */
   readonly timestamp?: number;
-  /** The key that conflicted or is waited for. `holder` is the ID of the transaction that holds it. */
+  /** The key that conflicted or is waited for. */
   readonly key?: Key;
+  /** The ID of the transaction that holds that key. */
   readonly holder?: string;
   /** The ballot number; 0 is the coordinator's. */
   readonly round?: number;
+  /** The outcome that was proposed or decided. */
   readonly decision?: TraceDecision;
   /** The commit version. */
   readonly version?: number;

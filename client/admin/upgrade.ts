@@ -11,6 +11,7 @@ import { Tag, type StatusIs } from '../wire/messages/messages.ts';
 import { firstRelease } from '../wire/release.ts';
 
 export interface NodeRelease {
+  /** The node's ID. */
   readonly id: string;
   /** The software version; null if the node does not answer. */
   readonly version: string | null;
@@ -19,6 +20,7 @@ export interface NodeRelease {
 }
 
 export interface Upgrade {
+  /** The version and level of each node. */
   readonly nodes: readonly NodeRelease[];
   /** The feature level that the cluster uses; null if no node answers. */
   readonly level: number | null;

@@ -19,16 +19,23 @@ import { ChainReader, isOfOneNode, type ChainReaderOptions } from './chain-reade
 export interface AuditEntry {
   /** By the clock of the node. */
   readonly time: Date;
+  /** The node that recorded it. */
   readonly node: string;
+  /** The part of that node's log that holds it. */
   readonly chain: EntryChain;
   /** The position in that chain of that node, from 1. */
   readonly number: number;
+  /** What was done or tried, such as `login` or `write`. */
   readonly action: string;
+  /** After `requested`, a second entry has the result. */
   readonly outcome: AuditOutcome;
   /** Absent if the client had no login. For a failed login, the user that it claimed to be, if there is such a user. */
   readonly user?: string;
+  /** The client's network address. */
   readonly address?: string;
+  /** Facts that depend on the action. They include no values or secrets. */
   readonly details: { readonly keys?: readonly Key[]; readonly [name: string]: unknown };
+  /** Covers this entry and all earlier ones of its chain. */
   readonly hash: string;
 }
 
@@ -54,9 +61,11 @@ export interface AuditEntriesOptions extends OperationOptions {
 }
 
 export interface AuditGap {
+  /** The node whose entries may be missing. */
   readonly node: string;
   /** `not-recording`: the node keeps no audit log at present. That alone never makes the iteration reject. */
   readonly kind: 'unreachable' | 'unreadable' | 'unwritable' | 'not-recording';
+  /** Describes the gap for an operator. */
   readonly message: string;
 }
 

@@ -16,16 +16,22 @@ export interface AuditVerifyOptions extends OperationOptions {
 }
 
 export interface AuditProblem {
+  /** The node whose log has the problem. */
   readonly node: string;
+  /** The affected part of that log. */
   readonly chain: ChainName;
+  /** What happened to the entries. */
   readonly kind: Finding['kind'];
   /** The first bad entry. For `rewritten`, it is one of those from `entry` to `last`. */
   readonly entry: number;
+  /** The last entry that may be affected. */
   readonly last: number;
+  /** Describes the problem for an operator. */
   readonly message: string;
 }
 
 export interface AuditedNode {
+  /** The node's ID. */
   readonly id: string;
   /** If not, `reason` says why, and its log was not checked. */
   readonly reachable: boolean;
@@ -33,16 +39,21 @@ export interface AuditedNode {
   readonly recording: boolean;
   /** Why it is not reachable, does not record, or cannot write. */
   readonly reason?: string;
+  /** The number of entries that were checked. */
   readonly entries: number;
   /** Its latest entries, of which no other record exists yet. They could be changed unnoticed. */
   readonly unconfirmed: number;
+  /** Those whose recorded heads match this log. */
   readonly confirmedBy: readonly string[];
 }
 
 /** A log that other nodes have heads of, and that has left the cluster together with its disk or its node. */
 export interface FormerAuditLog {
+  /** The node that kept the log. */
   readonly node: string;
+  /** Why the log is gone. */
   readonly cause: 'disk-replaced' | 'node-removed';
+  /** How many entries it had, as far as the recorded heads show. */
   readonly entries: number;
 }
 
@@ -51,9 +62,13 @@ export interface AuditVerification {
   readonly intact: boolean;
   /** All nodes were reachable. */
   readonly complete: boolean;
+  /** Empty if the logs are intact. */
   readonly problems: readonly AuditProblem[];
+  /** What was checked on each node. */
   readonly nodes: readonly AuditedNode[];
+  /** Logs that have left the cluster with their disk or node. */
   readonly former: readonly FormerAuditLog[];
+  /** The newest hash of each chain. Store them elsewhere, and pass them to a later verification. */
   readonly heads: readonly ChainHead[];
 }
 

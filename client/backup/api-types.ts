@@ -3,8 +3,11 @@ import type { EncryptionOptions } from '../formats/encryption/options.ts';
 import type { Work } from '../wire/messages/work.ts';
 
 export interface S3Credentials {
+  /** As in `AWS_ACCESS_KEY_ID`. */
   readonly accessKeyId: string;
+  /** As in `AWS_SECRET_ACCESS_KEY`. */
   readonly secretAccessKey: string;
+  /** Needed only with temporary credentials. */
   readonly sessionToken?: string | undefined;
 }
 
@@ -108,16 +111,21 @@ export interface RestoreOptions extends BackupStoreOptions {
 export interface BackupInfo {
   /** Its directory or URL. */
   readonly backup: string;
+  /** The version of the file format. */
   readonly format: number;
+  /** Whether reading it needs a master key. */
   readonly encrypted: boolean;
+  /** The name of the cluster that was backed up. */
   readonly cluster: string;
   /** The version of the snapshot. */
   readonly instant: number;
+  /** The time of the snapshot, in ISO 8601. */
   readonly time: string;
   /** The base of an incremental backup. */
   readonly since: string | null;
-  /** Totals of the database, also in an incremental backup. */
+  /** The number of keys in the whole database, also in an incremental backup. */
   readonly keys: number;
+  /** The size of the whole database's data. `written` has the size of the files. */
   readonly bytes: number;
   /** The content of this backup's own files. */
   readonly written: Readonly<Record<'values' | 'deletions' | 'files' | 'bytes', number>>;

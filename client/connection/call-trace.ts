@@ -10,9 +10,11 @@ import type { Router } from './routing.ts';
 export interface CallWait {
   /** `read`, `commit` and `resolve` are requests, timed by the client. A coordinator reports the other kinds. */
   readonly kind: 'read' | 'commit' | 'resolve' | NodeWaitKind;
+  /** The node that the call waited for. */
   readonly node: string;
   /** Since the start of the call. */
   readonly startMs: number;
+  /** The length of the wait. */
   durationMs: number;
   /** Of a request, vote or accept: `ok`, `aborted`, an error code, a reason to vote no, `lost` or `unanswered`. */
   outcome?: string;
@@ -24,24 +26,31 @@ export interface CallWait {
 
 /** The object that all events of one call share on the tracing channel `dtp-cluster:call`. */
 export interface CallEvent {
+  /** The kind of call. Each page of a list is one call. */
   readonly operation: 'get' | 'set' | 'delete' | 'list' | 'transaction';
+  /** The cluster's name. */
   readonly cluster: string;
-  /** Of `get`, `set` and `delete`. */
+  /** The key of a `get`, `set` or `delete`. */
   readonly key?: Key;
   /** A subscriber of `start` may set this to get `waits`. Coordinators explain commits that take at least this long. */
   slowMs?: number;
   /** A subscriber of `start` may set this to run the call, and a transaction's function, in a context of its own. */
   wrap?: <R>(run: () => R) => R;
-  /** The remaining fields are set when the call ends. */
+  /** How long the call took. This and the following fields are set when it ends. */
   durationMs?: number;
-  /** The node that got the last request, and its address. */
+  /** The node that got the last request. */
   node?: string;
+  /** That node's address. */
   url?: string | undefined;
-  /** Of writes and transactions: the number of attempts, and the ID of the last one that was sent. */
+  /** The number of attempts of a write or transaction. */
   attempts?: number | undefined;
+  /** The ID of the last attempt that was sent. */
   transaction?: string | undefined;
+  /** What the call waited for, if `slowMs` was set. */
   waits?: CallWait[];
+  /** What the call resolved to. */
   result?: unknown;
+  /** What the call rejected with. */
   error?: unknown;
 }
 

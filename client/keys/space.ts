@@ -32,7 +32,9 @@ export interface Selecting<Value, Shape extends Parts = Parts> {
 
 /** Selects rows by an index: `user.by.city.equals('Oslo')`. */
 export interface Lookup<Value = unknown, Shape extends Parts = Parts> extends Selecting<Value, Shape> {
+  /** The name of the space that is searched. */
   readonly space: string;
+  /** The name of the index that is used. */
   readonly index: string;
 }
 
@@ -104,8 +106,11 @@ export interface KeyedSpace<
   Id extends PlainPart[],
   Family extends PlainPart[],
 > extends KeyMaker<Value, Input, Id, PlainShape<Id>> {
+  /** Makes the keys of one family, which share a partition. */
   family(...parts: Family): KeyMaker<Value, Input, Id, FamilyShape<Id, Family>>;
+  /** Selects all rows of the space. */
   readonly all: () => Parts & Selecting<Value, AnyShape<Id, Family>>;
+  /** The lookups, by index name. */
   readonly by: Lookups<Value, Name, AnyShape<Id, Family>>;
 }
 

@@ -13,30 +13,39 @@ export interface LedgerProblem {
    * - `recording`: changes under a prefix are not being recorded.
    */
   readonly kind: 'blocks' | 'root' | 'value' | 'replica' | 'recording';
+  /** Describes the problem for an operator. */
   readonly message: string;
 }
 
 export interface Redaction {
+  /** The key whose old value was removed. */
   readonly key: Key;
   /** The version whose value was removed. */
   readonly version: number;
+  /** When the value was removed. */
   readonly at: Date;
   /** Null for a client without a login. */
   readonly by: string | null;
+  /** The reason that was given to `redact`. */
   readonly reason: string;
 }
 
 export interface LedgerVerification {
+  /** Whether no problem was found. */
   readonly intact: boolean;
   /** The first hundred. */
   readonly problems: readonly LedgerProblem[];
+  /** The number of all problems, including those that are not listed. */
   readonly problemCount: number;
   /** Computed from the entries, without trusting any stored hash. */
   readonly root: string;
+  /** The number of entries that were checked. */
   readonly entries: number;
   /** The number of present values that were compared with the ledger. */
   readonly keys: number;
+  /** The prefixes that the ledger records. */
   readonly prefixes: readonly Prefix[];
+  /** The values that were removed on purpose. */
   readonly redactions: readonly Redaction[];
   /** Nodes whose copies were not compared, because they did not answer. */
   readonly unchecked: readonly string[];

@@ -11,17 +11,22 @@ import { decodeValue, encodeValue } from '../wire/values/values.ts';
 
 /** One committed version of a key. The optional fields are present only if they apply. */
 export interface LedgerEntry<T = unknown> {
+  /** The commit timestamp. */
   readonly version: number;
   /** Undefined if the key was deleted or the value is redacted. Schemas are not applied, because they change over time. */
   readonly value: T | undefined;
+  /** This version deleted the key. */
   readonly deleted?: true;
   /** The deletion was an expiry. */
   readonly expired?: true;
+  /** `db.ledger.redact` has removed the value. */
   readonly redacted?: true;
+  /** The expiry that the value was written with. */
   readonly expiresAt?: Date;
 }
 
 export interface Proof<T = unknown> extends LedgerEntry<T> {
+  /** The key whose version is proved. */
   readonly key: Key;
   /** The root that the proof leads to. Verify against a root that you have stored elsewhere, not against this one. */
   readonly root: string;
@@ -31,7 +36,9 @@ export interface Proof<T = unknown> extends LedgerEntry<T> {
 
 /** Shows that the ledger with the root `root` begins with the ledger with the root `since`. */
 export interface ConsistencyProof {
+  /** The earlier root. */
   readonly since: string;
+  /** The later root. */
   readonly root: string;
   /** The proof as base64url, for storing or sending it. */
   readonly encoded: string;

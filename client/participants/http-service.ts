@@ -12,8 +12,11 @@ export type Action = 'try' | 'call' | 'prepare' | 'confirm' | 'cancel' | 'pendin
 export const retentionDays = 30;
 
 export interface Reservation {
+  /** `tried` until the caller's transaction confirms or cancels it. */
   readonly state: 'tried' | 'confirmed' | 'cancelled';
+  /** What the caller passed to `try`. */
   readonly payload?: unknown;
+  /** What the handler of `try` returned. */
   readonly result?: unknown;
 }
 
@@ -56,6 +59,7 @@ export class TryRefused extends Error {
     sameInAllCopies(this, 'TryRefused');
   }
 
+  /** Facts about the refusal for the caller. */
   readonly details: unknown;
 
   constructor(message: string, details?: unknown) {

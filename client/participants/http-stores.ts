@@ -40,12 +40,16 @@ export function clusterStore(
 
 /** The part of a `pg` client that handlers need. It is declared here so that services without `pg` compile. */
 export interface SqlClient {
+  /** Runs a statement in the handler's transaction. */
   query(text: string, values?: unknown[]): Promise<{ rows: Record<string, unknown>[]; rowCount: number | null }>;
 }
 
 interface BorrowedClient extends SqlClient {
+  /** Listens for the loss of the connection. */
   on(event: 'error', listener: () => void): unknown;
+  /** Removes that listener. */
   off(event: 'error', listener: () => void): unknown;
+  /** Returns the connection to its pool, or closes it. */
   release(destroy?: boolean): void;
 }
 

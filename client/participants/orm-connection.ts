@@ -8,7 +8,9 @@ import { lenderOf, probeMark } from './lender.ts';
 
 /** What `tx.join` returns for PostgreSQL or MySQL. */
 export interface JoinedSql {
+  /** Runs a statement in the branch. */
   query(text: string): Promise<unknown>;
+  /** Wraps the connection for libraries that expect a pool. */
   asPool(): unknown;
 }
 

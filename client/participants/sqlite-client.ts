@@ -5,8 +5,11 @@ import { refuseEnding } from './unprepared.ts';
 
 /** What the participant needs of a `better-sqlite3` database or a `DatabaseSync` of `node:sqlite`. */
 export interface SqliteDatabase {
+  /** Runs statements that return no rows. */
   exec(sql: string): unknown;
+  /** Compiles a statement. */
   prepare(sql: string): { get(...parameters: never[]): unknown };
+  /** Closes the connection. */
   close(): unknown;
 }
 

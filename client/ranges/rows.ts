@@ -15,9 +15,11 @@ import { DtpError } from '../wire/errors.ts';
 export interface Row<Value = unknown, K = readonly KeyPart[]> {
   /** Always a tuple, even for a string key. */
   readonly key: K;
+  /** Undefined with `keysOnly`. */
   readonly value: Value;
   /** 0 for a row that the listing transaction has changed itself. */
   readonly version: number;
+  /** Present if the key has an expiry. */
   readonly expiresAt?: Date;
 }
 
@@ -125,6 +127,7 @@ export class Rows<R> implements AsyncIterableIterator<R> {
     return this;
   }
 
+  /** Reads the next row. `for await` calls it. */
   async next(): Promise<IteratorResult<R, undefined>> {
     try {
       for (;;) {

@@ -53,6 +53,7 @@ export type Change<Value = unknown, K = readonly KeyPart[]> =
 
 /** All changes committed in the range at one version, in key order. */
 export interface ChangeBatch<Value = unknown, K = readonly KeyPart[]> {
+  /** The commit timestamp of these changes. */
   readonly version: number;
   /** Empty in a heartbeat. */
   readonly changes: readonly Change<Value, K>[];
@@ -163,6 +164,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     return this;
   }
 
+  /** Waits for the next batch. `for await` calls it. */
   async next(): Promise<IteratorResult<ChangeBatch<Value, K>, undefined>> {
     while (!this.#isClosed) {
       const { signal } = this.#options;

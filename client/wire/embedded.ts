@@ -14,8 +14,11 @@ export const isEmbeddedUrl = (url: string): boolean => url.replace(/^wss:/, 'ws:
 export const embeddedNodeId = 'n1';
 
 export interface LogEvent {
+  /** The event's severity. */
   readonly level: 'debug' | 'info' | 'warn' | 'error';
+  /** What happened. */
   readonly message: string;
+  /** The event's other fields. */
   readonly details: object;
 }
 

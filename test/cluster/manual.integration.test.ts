@@ -90,8 +90,11 @@ it.each([...new Set(fragments.map(({ document }) => document))])(
   async (page) => {
     const project = newProject();
     const own = fragments.filter(({ document }) => document === page);
-    const opening = `const db = await (await import('dtp-cluster')).open(':memory:');\n`;
-    for (const { line, code } of own) project.write(`${line}.mjs`, hasDatabase(code) ? code : opening + code);
+    for (const { line, code, needsCluster } of own) {
+      const location = needsCluster ? cluster.urls.join() : ':memory:';
+      const opening = `const db = await (await import('dtp-cluster')).open('${location}');\n`;
+      project.write(`${line}.mjs`, hasDatabase(code) ? code : opening + code);
+    }
     const steps = own.map(({ line }) => `console.log('line ${line}:'); await import('./${line}.mjs');`);
     project.write('page.mjs', `${steps.join('\n')}\nprocess.stdout.write('', () => process.exit());`);
     expect(await project.node('page.mjs')).toBe(own.map(({ line, output }) => `line ${line}:\n${output}`).join(''));

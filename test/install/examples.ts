@@ -15,6 +15,8 @@ export interface Example {
   readonly code: string;
   /** What the page says that it prints. Empty if the page does not say, or the block is marked `no-run`. */
   readonly output: string;
+  /** The block is marked `cluster`: its `db` must have three nodes. */
+  readonly needsCluster: boolean;
 }
 
 export function documents(): string[] {
@@ -33,7 +35,8 @@ export function examplesIn(document: string, text: string): Example[] {
   return [...text.matchAll(blocks)].map(({ 1: mark, 2: code = '', 3: outputBlock, index }) => {
     const comments = [...code.matchAll(/console\.log\(.*\); +\/\/ (.*\n)/g)].map(([, line]) => line).join('');
     const output = mark === ' no-run' ? '' : (outputBlock ?? comments);
-    return { document, line: text.slice(0, index).split('\n').length + 1, code, output };
+    const line = text.slice(0, index).split('\n').length + 1;
+    return { document, line, code, output, needsCluster: mark === ' cluster' };
   });
 }
 

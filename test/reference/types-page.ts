@@ -137,7 +137,7 @@ export class TypesPage {
   #row(owner: ts.Symbol, member: ts.Symbol, used: Set<ts.Symbol>): string[] {
     const name = `${this.#declarations.nameOf(owner)}.${member.name}`;
     const text = this.#textOf(name, member);
-    if (text === '' && /Options?\./.test(name)) this.#faults.add(`the option ${name} needs a comment or a note`);
+    if (text === '') this.#faults.add(`${name} needs a comment or a note`);
     const types = member.declarations.map((declaration) => {
       const named = new Set<ts.Symbol>();
       const type = this.#declarations.afterName(declaration, named).replace(/^\??(: | = )?/, '');

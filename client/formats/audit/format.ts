@@ -27,7 +27,9 @@ export interface AuditEvent {
 
 /** The position and the hash of an entry, in hexadecimal. */
 export interface Link {
+  /** The entry's position in its chain. */
   readonly number: number;
+  /** Covers the entry and all earlier ones of its chain. */
   readonly hash: string;
 }
 
@@ -46,7 +48,9 @@ export const startAction = 'start';
 
 /** The latest entry of a chain at some time. */
 export interface ChainHead extends Link {
+  /** The node that keeps the chain. */
   readonly node: string;
+  /** The chain's name. */
   readonly chain: ChainName;
   /** Drawn when the chain begins. */
   readonly id: string;

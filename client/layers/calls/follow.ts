@@ -51,6 +51,7 @@ export class Follower<Value = unknown, K = readonly KeyPart[]> implements AsyncI
     return this;
   }
 
+  /** Waits for the next batch. `for await` calls it. */
   next(): Promise<IteratorResult<FollowEvent<Value, K>, undefined>> {
     return this.#events.next() as Promise<IteratorResult<FollowEvent<Value, K>, undefined>>;
   }

@@ -13,6 +13,7 @@ export interface PageOptions extends ListOptions {
 }
 
 export interface RowPage<R = Row> {
+  /** At most `limit` rows. */
   readonly rows: R[];
   /** The cursor of the next page, or undefined on the last. */
   readonly next: string | undefined;

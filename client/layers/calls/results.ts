@@ -22,8 +22,11 @@ import { untilDeadline } from './writes.ts';
 
 /** What the `add`, `min` and `max` calls of a transaction left in a key. */
 export interface OperationResult<N> {
+  /** The key's value after the operations. */
   readonly value: N;
+  /** The commit timestamp. */
   readonly version: number;
+  /** Undefined if the key has no expiry. */
   readonly expiresAt: Date | undefined;
   /** False if the value was read afterwards. It may then include other operations that were committed with the same version. */
   readonly exact: boolean;

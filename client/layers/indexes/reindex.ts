@@ -40,6 +40,7 @@ export interface ReindexOptions extends OperationOptions {
 
 /** Any space, whatever its types. */
 export interface AnySpace {
+  /** Selects all rows of the space. */
   readonly all: () => readonly KeyPart[];
 }
 

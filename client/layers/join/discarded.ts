@@ -20,6 +20,7 @@ import type { Handle } from '../handle.ts';
 import type { BranchRecord } from './records.ts';
 
 export interface DiscardedWrite {
+  /** The key that the transaction would have written. */
   readonly key: Key;
   /** Undefined for a deletion. */
   readonly value: unknown;

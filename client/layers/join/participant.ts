@@ -67,13 +67,17 @@ export interface Participant<Handle = unknown> extends RecoveryOptions {
 
 /** What the record of a deciding branch says about it. */
 export interface BranchOrigin {
+  /** The identity of the system in which the branch began. */
   readonly identity?: string | undefined;
+  /** The branch's `session`, which is needed to abort it. */
   readonly session?: string | undefined;
+  /** The branch's `instance`, which tells that system from its copies. */
   readonly instance?: string | undefined;
 }
 
 /** The work of one attempt of a transaction in one participant. */
 export interface Branch<Handle = unknown> {
+  /** What `tx.join` resolves to. */
   readonly handle: Handle;
   /** Of a deciding branch: what `outcome` needs to abort it. */
   readonly session?: string | undefined;

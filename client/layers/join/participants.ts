@@ -23,6 +23,7 @@ export interface BranchReport {
 }
 
 export interface RecoveryReport extends BranchReport {
+  /** The branches that this call committed or rolled back. */
   readonly finished: FinishedBranch[];
 }
 

@@ -32,8 +32,11 @@ const compareEveryMs = 600_000;
 const comparisonsPerPass = 100;
 
 export interface FinishedBranch {
+  /** The participant's name. */
   readonly participant: string;
+  /** The branch's ID. */
   readonly branch: string;
+  /** The outcome of its transaction. */
   readonly decision: Decision;
 }
 

@@ -21,12 +21,15 @@ export type BranchState =
   | 'unknown';
 
 export interface OpenBranch {
+  /** The participant's name. */
   readonly participant: string;
+  /** The ID that `dtp participants` and `db.participants` take. */
   readonly branch: string;
   /** Since the branch began, by the clocks of this client and of the one that began it. */
   readonly ageMs: number;
   /** Whether the participant lists the branch as prepared. Null if the participant was not asked or did not answer. */
   readonly prepared: boolean | null;
+  /** How far the branch has got. `reason` explains it. */
   readonly state: BranchState;
   /** Why it is open, and what to do if recovery will not finish it. */
   readonly reason: string;

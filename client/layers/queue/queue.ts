@@ -11,6 +11,7 @@ declare const carried: unique symbol;
 export interface QueueName {
   /** A saga or workflow has a queue of its own, under its own permissions. */
   readonly feature: 'queue' | 'saga' | 'workflow';
+  /** The name under which its rows are stored. */
   readonly name: string;
 }
 
@@ -48,6 +49,7 @@ export class PermanentError extends Error {
     sameInAllCopies(this, 'PermanentError');
   }
 
+  /** Identifies the error's class. */
   override readonly name = 'PermanentError';
 }
 
@@ -57,7 +59,9 @@ export class RetryLater extends Error {
     sameInAllCopies(this, 'RetryLater');
   }
 
+  /** Identifies the error's class. */
   override readonly name = 'RetryLater';
+  /** The wait before the job runs again. */
   readonly delayMs: number;
 
   constructor(options: { delayMs: number }) {

@@ -6,6 +6,7 @@ export type TraceContext = Readonly<Record<string, string>>;
 
 /** Published on `dtp-cluster:enqueue` for each message, in every attempt of its transaction. */
 export interface EnqueueEvent {
+  /** The queue's name. */
   readonly queue: string;
   /** Subscribers add the fields that are to be stored with the message. */
   readonly traceContext: Record<string, string>;
@@ -13,13 +14,19 @@ export interface EnqueueEvent {
 
 /** The object that all events of one run of a handler share on the tracing channel `dtp-cluster:job`. */
 export interface JobEvent {
+  /** The queue's name. */
   readonly queue: string;
+  /** The job's id. */
   readonly id: string;
+  /** The attempt's number, from 1. */
   readonly attempt: number;
+  /** The fields that were stored with the message, if its producer was traced. */
   readonly traceContext: TraceContext | undefined;
   /** A subscriber of `start` may set this to run the handler in a context of its own. */
   wrap?: <R>(run: () => R) => R;
+  /** What the handler resolved to. */
   result?: unknown;
+  /** What the handler threw. */
   error?: unknown;
 }
 

@@ -12,14 +12,19 @@ import type { SagaOutline, SagaResult, SagaState } from './state.ts';
 export type SagaResultOptions = ResultOptions;
 
 export interface UnfinishedSaga {
+  /** The saga's name. */
   readonly saga: string;
+  /** The id that `startSaga` returned. */
   readonly id: string;
   /** `stuck`: something that is retried without a limit, such as a compensation or a missing step, has failed three times. */
   readonly status: 'running' | 'compensating' | 'stuck';
+  /** The name of the current step. */
   readonly step: string;
+  /** When the saga was started. */
   readonly startedAt: Date;
   /** Of the current action or compensation. */
   readonly failures: number;
+  /** The message of the latest of those failures, or null. */
   readonly lastError: string | null;
   /** Why the saga compensates. */
   readonly cause: { readonly failedStep: string; readonly error: string } | null;

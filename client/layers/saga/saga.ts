@@ -6,6 +6,7 @@ import type { Transaction } from '../transaction.ts';
 import type { SagaOutline } from './state.ts';
 
 export interface StepContext<Input> {
+  /** The id that `startSaga` returned. */
   readonly sagaId: string;
   /** Identifies this step of this saga, in all attempts of its action and its compensation. */
   readonly id: string;
@@ -13,16 +14,20 @@ export interface StepContext<Input> {
   readonly uniqueId: string;
   /** For other services. It is the same in all attempts, and differs between the action and the compensation. */
   readonly idempotencyKey: string;
+  /** The input that the saga was started with. */
   readonly input: Input;
   /** The results of the finished actions, by step name. */
   readonly results: Readonly<Record<string, unknown>>;
+  /** The attempt's number, from 1. */
   readonly attempt: number;
+  /** Aborted when the attempt should stop, for example after a timeout or a lost lease. */
   readonly signal: AbortSignal;
   /** Finishes the action or compensation. The writes of `fn` commit exactly once. In an action, `fn` returns the step's result. */
   done<R>(fn: (tx: Transaction) => R | PromiseLike<R>, options?: TransactionOptions): Promise<R>;
 }
 
 export interface SagaStep<Input> {
+  /** Identifies the step within its saga, also in `results`. */
   readonly name: string;
   /** Runs at least once. Its return value is stored as the step's result. Throw `PermanentError` to compensate at once. */
   action(step: StepContext<Input>): unknown;
@@ -42,7 +47,9 @@ export interface SagaOptions<Input, Output> {
 }
 
 export interface Saga<Output = unknown, Input = Output> extends SagaOutline<Input> {
+  /** The steps, in the order in which they run. */
   readonly steps: readonly SagaStep<Output>[];
+  /** How long the result of a finished saga is kept. */
   readonly keepResultMs: number;
 }
 

@@ -12,6 +12,7 @@ import { nextSerial, QueueKeys, shardOf } from '../queue/rows/rows.ts';
 
 /** The part of a saga's description that starting it needs. */
 export interface SagaOutline<Input = unknown> extends Queue<unknown, Input> {
+  /** The steps, in the order in which they run. */
   readonly steps: readonly { readonly name: string }[];
 }
 

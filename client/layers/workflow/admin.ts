@@ -38,24 +38,36 @@ export interface RunSummary extends RunName {
   readonly cancelled?: true;
   /** Null for a run that was started by name and has had no worker yet. */
   readonly version: number | null;
+  /** When the run was started. */
   readonly startedAt: Date;
+  /** A description of each open wait or retry. */
   readonly waitsFor: readonly string[];
   /** Why the run is stuck or has compensated, or the last error of a step that will be tried again. */
   readonly error: string | null;
 }
 
 export interface RunStep {
+  /** Which method of `wf` made this entry. */
   readonly kind: StepKind;
+  /** The name that the workflow's code gave it. */
   readonly name: string;
+  /** Whether this is the step's undo. */
   readonly isUndo: boolean;
+  /** `waiting` and `retrying` mean that it has not ended. */
   readonly status: 'completed' | 'failed' | 'cancelled' | 'timed-out' | 'waiting' | 'retrying';
+  /** When the step or wait began. */
   readonly startedAt: Date;
+  /** Null until it has ended. */
   readonly endedAt: Date | null;
   /** The deadline of a wait, or the time of the next attempt. */
   readonly dueAt: Date | null;
+  /** The number of recorded attempts. */
   readonly attempts: number;
+  /** The recorded result, which a replay gets. */
   readonly result: unknown;
+  /** The message of its failure, or null. */
   readonly error: string | null;
+  /** The run that `wf.call` started, or null. */
   readonly child: RunName | null;
 }
 
@@ -66,8 +78,11 @@ export interface RunDetails extends RunSummary, Partial<Termination> {
   readonly restarts: number;
   /** The run that started this one with `wf.call`. */
   readonly parent: RunName | null;
+  /** Signals that the run has not taken with `wf.receive`. */
   readonly unreadSignals: number;
+  /** The input of the workflow's function. */
   readonly input: unknown;
+  /** What the function returned, once the run has completed. */
   readonly result: unknown;
   /** The log, then the open waits and retries. A step's first attempt appears when it has ended. */
   readonly steps: readonly RunStep[];

@@ -20,8 +20,11 @@ export type AnySignals = Record<string, unknown>;
 
 /** A workflow's definition without its function. */
 export interface WorkflowOutline<Input = unknown, Result = unknown, Signals = unknown> {
+  /** The name under which its runs are stored. */
   readonly name: string;
+  /** The version that new runs get. */
   readonly version: number;
+  /** How long a finished run is kept. */
   readonly keepResultMs?: number;
   /** @internal */
   readonly schemas: { readonly input?: Validator; readonly signals?: ReadonlyMap<string, Validator> };
@@ -34,6 +37,7 @@ export interface StartWorkflowOptions {
 }
 
 export interface StartedWorkflow {
+  /** The id that the caller chose, or a generated one. */
   readonly id: string;
   /** `dropped`: a run with this id is unfinished or still has its result. */
   readonly outcome: 'started' | 'dropped';

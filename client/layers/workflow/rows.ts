@@ -56,7 +56,9 @@ export const childChannelOf = (label: string): string => `\0${label}`;
 export const nameFields = ({ kind, name, isUndo }: StepName): StepName => ({ kind, name, ...(isUndo && { isUndo }) });
 
 export interface RunName {
+  /** The workflow's name. */
   readonly workflow: string;
+  /** The run's id. */
   readonly id: string;
 }
 

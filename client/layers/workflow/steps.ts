@@ -26,14 +26,19 @@ export interface StepSettings {
 
 /** The object that all events of one attempt share on the tracing channel `dtp-cluster:step`. */
 export interface StepEvent {
+  /** The workflow's name. */
   readonly workflow: string;
-  /** Of the run. */
+  /** The run's id. */
   readonly id: string;
+  /** The step's name. */
   readonly step: string;
+  /** Whether this is the step's undo. */
   readonly isUndo: boolean;
+  /** The attempt's number, from 1. */
   readonly attempt: number;
   /** A subscriber of `start` may set this to run the step in a context of its own. */
   wrap?: <R>(run: () => R) => R;
+  /** What the step threw. */
   error?: unknown;
 }
 

@@ -136,8 +136,11 @@ export interface Workflow<Input = unknown, Result = unknown, Signals = unknown> 
 > {
   /** @internal */
   readonly fn: (wf: never, input: never) => unknown;
+  /** How long a finished run is kept. */
   readonly keepResultMs: number;
+  /** The option of this name that `workflow` was given. */
   readonly cancellation?: 'lasting' | 'once';
+  /** The option of this name that `workflow` was given. */
   readonly isolateRejections?: boolean;
 }
 
@@ -147,8 +150,11 @@ export class StepFailed extends Error {
     sameInAllCopies(this, 'StepFailed');
   }
 
+  /** Identifies the error's class. */
   override readonly name = 'StepFailed';
+  /** The name of the step that failed. */
   readonly step: string;
+  /** The `code` of the original error, if it had one. */
   readonly code: string | undefined;
 
   constructor(message: string, step: string, code?: string) {
@@ -166,6 +172,7 @@ export class WorkflowCancelled extends Error {
     sameInAllCopies(this, 'WorkflowCancelled');
   }
 
+  /** Identifies the error's class. */
   override readonly name = 'WorkflowCancelled';
 }
 

@@ -26,12 +26,15 @@ export type SetAccess = Declared<typeof accessMessages.setAccess>;
 
 /** The `access` field of a node's status. Counts are since the node started. */
 export interface AccessStatus {
+  /** The node's login mode. */
   readonly login: 'none' | 'optional' | 'required';
   /** The version of the access record that the node enforces; 0 for none. */
   readonly version: Version;
+  /** The number of successful logins. */
   readonly logins: number;
-  /** `refused` counts handshakes, and `notAllowed` counts requests. */
+  /** The number of refused handshakes. */
   readonly refused: number;
+  /** The number of requests that lacked a permission. */
   readonly notAllowed: number;
   /** While logins are optional: peers accepted in the last hour that will be refused once logins are required. */
   readonly unsecured: readonly {

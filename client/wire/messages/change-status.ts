@@ -16,8 +16,9 @@ export interface ChangeStatus {
   readonly isHealing?: true;
   /** Descriptions of what the change is waiting for. Only the rebalance coordinator reports them. */
   readonly waitsFor: readonly string[];
-  /** The number of partitions that this node has yet to copy, and yet to delete. */
+  /** The number of partitions that this node has yet to copy. */
   readonly toCopy: number;
+  /** The number of partitions that have moved away, and whose rows it has yet to delete. */
   readonly toDelete: number;
   /** Descriptions of how this node's configuration differs from the view. */
   readonly differences: readonly string[];

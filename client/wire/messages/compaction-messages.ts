@@ -11,8 +11,9 @@ export const compactionMessages = {
 };
 
 export interface CompactedSizes {
-  /** The size of the table file. */
+  /** The size of the table file before the compaction. */
   readonly bytesBefore: number;
+  /** Its size afterwards. */
   readonly bytesAfter: number;
   /** Earlier versions, including deleted values, that the history window still keeps in the file. */
   readonly historyBytes: number;
@@ -21,11 +22,14 @@ export interface CompactedSizes {
 }
 
 export interface CompactionFailure {
+  /** The error code of the failure. */
   readonly code: 'disk-full' | 'disk-failed' | 'unavailable';
+  /** Describes the failure for an operator. */
   readonly problem: string;
 }
 
 export interface CompactionStatus {
+  /** The size of the table file. */
   readonly fileBytes: number;
   /** The free pages of the file. A compaction also returns the free parts of used pages. */
   readonly freeBytes: number;

@@ -27,6 +27,8 @@ export function movesPartitions({ kind }: HealingAction): boolean {
 
 /** A member for which an operator has suspended self-healing. */
 export interface MaintenanceWindow {
+  /** The member's ID. */
   readonly node: string;
+  /** The time until the maintenance ends by itself. */
   readonly remainingMs: number;
 }

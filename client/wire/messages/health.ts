@@ -19,8 +19,10 @@ export function isOutage(fault: HealthFault | null): boolean {
 }
 
 export interface UnhealthyMember {
+  /** The member's ID. */
   readonly node: string;
   /** The recent share of time in which it gave timely, durable votes to a majority, from 0 to 1. */
   readonly share: number;
+  /** Why it counts as unhealthy. */
   readonly fault: HealthFault;
 }

@@ -11,6 +11,7 @@ export interface PortStatus {
 export interface TlsStatus {
   /** When the node's certificate expires, or its CA's if that is earlier, in milliseconds since 1970. */
   readonly endsAtMs: number;
+  /** The whole days until that expiry. */
   readonly daysLeft: number;
   /** Null until 30 days before the expiry. */
   readonly warning: string | null;
@@ -20,6 +21,7 @@ export interface TlsStatus {
 
 /** Connections that have not completed the handshake. */
 export interface UnauthenticatedStatus {
+  /** Connections that are in their handshake now. */
   readonly greeting: number;
   /** Connections rejected on arrival since the node started. */
   readonly turnedAway: number;

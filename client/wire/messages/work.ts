@@ -2,6 +2,7 @@
 export interface Work {
   /** A short description of the job. */
   readonly what: string;
+  /** How many units are finished. */
   readonly done: number;
   /** Null while unknown. It may grow. */
   readonly total: number | null;

@@ -15,7 +15,9 @@ import { validateView } from './view-check.ts';
  * that the view comes from a configuration.
  */
 export interface VersionedView {
+  /** The members and the placement. */
   readonly view: FullView;
+  /** The version at which the cluster stored this view. */
   readonly version: Version;
 }
 

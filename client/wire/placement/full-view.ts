@@ -37,12 +37,15 @@ export interface FullMember extends Member {
 export interface Shape {
   /** Sorted by id. */
   readonly members: readonly Member[];
+  /** The number of replicas of each key. */
   readonly replicationFactor: number;
+  /** The rule that assigns partitions to members. */
   readonly placement: PlacementKind;
 }
 
 /** A target shape with its placement. `replicas` refers to this shape's members by index. */
 export interface Goal extends Shape {
+  /** The replicas of each partition after the change. */
   readonly replicas: Replicas;
 }
 
@@ -60,6 +63,7 @@ export interface Move {
 export interface MembershipChange {
   /** The shape to return to on an abort. */
   readonly from: Shape;
+  /** The members and placement after the change. */
   readonly to: Goal;
   /** The number of moves needed when the change was proposed. */
   readonly moves: number;

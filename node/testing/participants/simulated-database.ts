@@ -33,6 +33,7 @@ const crashEveryMs = 4_000;
 const downMs = 500;
 
 export class SimulatedDatabase {
+  /** The name that was given to `cluster.database`. */
   readonly name: string;
   readonly #surroundings: Surroundings;
   readonly #server: SimulatedServer;
@@ -82,6 +83,7 @@ export class SimulatedDatabase {
     this.#server.crash();
   }
 
+  /** Brings the database back after a crash. */
   restart(): void {
     if (!this.#server.isUp) this.#surroundings.log('restarts');
     this.#server.isUp = true;

@@ -5,7 +5,9 @@ import { SimulatedDatabaseError, type Session, type SimulatedServer } from './si
 
 /** What `tx.join` returns for a simulated database. Every call locks its row until the branch ends. */
 export interface SimulatedConnection {
+  /** Resolves to undefined if the row is absent. */
   get<T = unknown>(key: string): Promise<T | undefined>;
+  /** Writes a row, which others see after the commit. */
   set(key: string, value: unknown): Promise<void>;
   /** Resolves to the sum. An absent row counts as 0. */
   add(key: string, delta: number): Promise<number>;

@@ -24,7 +24,9 @@ export interface JobInfo extends DeadLetter {
   readonly attempts: number;
   /** The end of the job's delay or backoff, or else the time of its enqueue. */
   readonly dueAt: Date;
+  /** From -10 to 10. Higher priorities run first. */
   readonly priority: number;
+  /** The ordering key as text, or null. */
   readonly orderBy: string | null;
   /**
    * Why a waiting job has not started. `worker`: the queue has none. `turn`: all are busy. `transaction`: a joined

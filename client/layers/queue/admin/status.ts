@@ -14,6 +14,7 @@ import { withHistory } from '../rows/scan.ts';
 import type { StoredSchedule } from '../producer/schedules.ts';
 
 export interface QueueStatus {
+  /** The queue's name. */
   readonly name: string;
   /** All unfinished messages, including running and delayed ones, but not dead letters. */
   readonly depth: number;

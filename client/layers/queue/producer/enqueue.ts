@@ -35,6 +35,7 @@ export interface EnqueueOptions {
 }
 
 export interface Enqueued {
+  /** The id that the caller chose, or a generated one. */
   readonly id: string;
   /** `successor`: the message runs after the running job of its id. */
   readonly outcome: 'added' | 'dropped' | 'replaced' | 'successor';

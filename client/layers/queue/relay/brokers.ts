@@ -30,6 +30,7 @@ export type RedisClient =
 
 /** The JetStream client of `@nats-io/jetstream`. */
 export interface JetStreamClient {
+  /** Resolves when the stream has stored the message. */
   publish(subject: string, payload: Uint8Array, options: { msgID: string }): Promise<unknown>;
 }
 

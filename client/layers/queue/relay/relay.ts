@@ -27,6 +27,7 @@ export interface RelayedMessage<Message = unknown> {
   readonly deduplicationId?: string;
   /** Present if the producer was traced. Pass the fields to the broker as headers. */
   readonly traceContext?: Readonly<Record<string, string>> | undefined;
+  /** The content to publish. */
   readonly message: Message;
   /** The ordering key as text. */
   readonly orderBy: string | undefined;

@@ -46,8 +46,11 @@ export type Address = Place | Link | 'dead';
 export const isPlace = (address: Address): address is Place => address !== 'dead' && 'lane' in address;
 
 export interface AttemptError {
+  /** When the attempt failed. */
   readonly at: Date;
+  /** The error's message. */
   readonly message: string;
+  /** The error's stack trace, if it had one. */
   readonly stack?: string;
 }
 
@@ -135,7 +138,9 @@ export interface QueueLimit {
 }
 
 export interface Blockage {
+  /** The id of the message that cannot be published. */
   readonly id: string;
+  /** Why publishing it failed. */
   readonly error: string;
 }
 

@@ -9,10 +9,13 @@ import { isOutage } from './outage.ts';
 import { attemptsOf, idOf, timeOf, type AttemptError, type Envelope } from '../rows/rows.ts';
 
 export interface DeadLetter {
+  /** The id that `enqueue` returned. */
   readonly id: string;
   /** As stored, without validation. */
   readonly message: unknown;
+  /** When the message was enqueued. */
   readonly enqueuedAt: Date;
+  /** How often the job was tried. */
   readonly attempts: number;
   /** The last ten errors, oldest first. */
   readonly errors: readonly AttemptError[];
