@@ -160,6 +160,11 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     return this.#rest.untilMs > 0 && this.#router.nowMs() < this.#rest.untilMs + quietAnswerMs;
   }
 
+  /** The next batch needs another request. @internal */
+  get isDrained(): boolean {
+    return !this.#page.hasRow;
+  }
+
   [Symbol.asyncIterator](): this {
     return this;
   }

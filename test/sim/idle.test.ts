@@ -1,8 +1,10 @@
 /** Idle clients, watches and workers cause little traffic, and react as quickly as busy ones. */
+import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { inSimulation } from '../../bench/overload/simulated.ts';
 import { queue, workflow } from '../../client/index.ts';
 import { routerOf } from '../../client/router-of.ts';
+import { Tag } from '../../client/wire/messages/messages.ts';
 import { messagesIn } from '../../node/testing/frames.ts';
 import { simulate } from '../../node/testing/index.ts';
 
@@ -11,11 +13,13 @@ const many = (count, call) => Array.from({ length: count }, (_, i) => call(i));
 const setup = { nodes: 3, clients: 1, timeoutMs: 10_000, resource: 'disk', workload: 'large-put' };
 
 async function trafficPerSecond({ world, sleep }, seconds, isCounted = () => true) {
-  const traffic = { frames: 0, messages: 0 };
+  const traffic = { frames: 0, messages: 0, watchRequests: 0 };
   world.network.onSent = (from, to, frame) => {
     if (!isCounted(`${from} ${to}`)) return;
     traffic.frames += 1 / seconds;
-    traffic.messages += messagesIn(frame).length / seconds;
+    const messages = messagesIn(frame);
+    traffic.messages += messages.length / seconds;
+    traffic.watchRequests += messages.filter(([tag]) => tag === Tag.watch).length / seconds;
   };
   await sleep(1_000 * seconds);
   world.network.onSent = null;
@@ -102,6 +106,28 @@ it.each([
     expect(outcome === 'closed').toBe(kind !== 'worker');
   }),
 );
+
+it('forty idle workers of one queue fetch renewals in bulk, and one that takes a job sees its cancellation at once', () =>
+  inSimulation({ ...setup, clients: 40 }, async (subject) => {
+    const { floodClients, lightClient: db, sleep, world } = subject;
+    const crowded = queue('crowded');
+    let onStart;
+    const handler = (job) => (onStart(job), once(job.signal, 'abort'));
+    for (const client of floodClients) {
+      client.work(crowded, handler, { leaseMs: 9_000, onError: () => {} });
+      await sleep(75);
+    }
+    await sleep(2_000);
+    const { watchRequests } = await trafficPerSecond(subject, 3);
+    // There are 13 renewals a second.
+    expect(watchRequests / 40).toBeLessThan(2);
+
+    const started = new Promise((resolve) => (onStart = resolve));
+    await db.transaction((tx) => tx.enqueue(crowded, null));
+    const job = await started;
+    const cancel = () => Promise.all([once(job.signal, 'abort'), db.transaction((tx) => tx.cancel(crowded, job.id))]);
+    expect(await msOf(() => world.nowMs, cancel)).toBeLessThan(100);
+  }));
 
 describe('a resting watch', () => {
   const faults = {

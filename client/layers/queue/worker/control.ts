@@ -1,7 +1,7 @@
 /** Follows a queue's settings, leases and schedules, and the cluster's time. */
 import type { Row } from '../../../ranges/rows.ts';
 import { wallMsOf } from '../../../wire/instants.ts';
-import type { Consumer } from './consumer.ts';
+import { Wakeup, type Consumer } from './consumer.ts';
 import { Limiter, type Usage } from './limits.ts';
 import { OverdueLeases } from './overdue-leases.ts';
 import type { Place, QueueLimit, Settings } from '../rows/rows.ts';
@@ -13,6 +13,12 @@ const readIntervalMs = 1_000;
 /** A smaller difference between two readings of the time is not a step of the clocks. */
 const stepMs = 500;
 const noticesPerTransaction = 500;
+/**
+ * Every worker sees every renewal of a lease, so the requests would grow with the square of the workers. Among many, an idle
+ * worker therefore pauses between requests, and fetches the renewals in bulk. Among few, that would cost more, because the node
+ * shares one scan between the requests that wait.
+ */
+const crowd = { leasesMin: 40, pauseMsMax: 800, shareOfLease: 1 / 10 } as const;
 
 export class Control {
   isPaused = false;
@@ -26,6 +32,8 @@ export class Control {
   clockSteps = 0;
   readonly #consumer: Consumer;
   readonly #onChange: (leaseEnded: boolean) => void;
+  readonly #isIdle: () => boolean;
+  readonly #pause: Wakeup;
   readonly #scheduler: Scheduler;
   readonly #leases: OverdueLeases;
   readonly liveLeases = new Set<string>();
@@ -34,13 +42,20 @@ export class Control {
   #readAtMs = -Infinity;
 
   /** `leaseEnded` is also true when changes may have been missed. */
-  constructor(consumer: Consumer, onChange: (leaseEnded: boolean) => void) {
+  constructor(consumer: Consumer, onChange: (leaseEnded: boolean) => void, isIdle = (): boolean => false) {
     this.#consumer = consumer;
+    this.#isIdle = isIdle;
+    this.#pause = new Wakeup(consumer);
     this.#onChange = onChange;
     this.limiter = new Limiter(consumer);
     this.#scheduler = new Scheduler(consumer, () => this.isPaused);
     this.#leases = new OverdueLeases(consumer);
     void consumer.loop(() => this.#follow());
+  }
+
+  /** A worker that takes jobs has to see cancellations and settings at once. */
+  endPause(): void {
+    this.#pause.notify();
   }
 
   /** The positions of the cancelled jobs that this lease no longer holds, or whose lease has ended. */
@@ -75,12 +90,25 @@ export class Control {
     this.#onChange(true);
     const watch = db.watch(keys.control(), { from: list.at, heartbeatMs: 1 });
     watch.hasLazyHeartbeats = true;
+    let pauseMs = 0;
     for await (const { changes, version } of watch) {
       for (const change of changes) this.#apply(change);
       if (changes.length > 0) this.#onChange(changes.some(({ key, deleted }) => deleted && key[1] === 'lease'));
+      // Older batches, and a heartbeat that was fetched before the pause, would look like a step of the clocks.
+      const isOld = !watch.isDrained || (pauseMs > 0 && changes.length === 0);
+      pauseMs = 0;
+      if (isOld) continue;
       watch.hasLazyHeartbeats = await this.#checkTime(version);
       if (this.#noticeStep()) this.#onChange(false);
+      pauseMs = this.#pauseMsAfter(changes.at(-1));
+      if (pauseMs > 0) await this.#pause.wait(pauseMs);
     }
+  }
+
+  #pauseMsAfter(change: Row | undefined): number {
+    const leaseMs = change?.key[1] === 'lease' ? (change.value as number | undefined) : undefined;
+    if (leaseMs === undefined || this.liveLeases.size < crowd.leasesMin || !this.#isIdle()) return 0;
+    return Math.min(crowd.pauseMsMax, crowd.shareOfLease * leaseMs);
   }
 
   #apply({ key: [, kind, name], value, version }: Row): void {

@@ -121,11 +121,12 @@ export class QueueWorker<Message> implements Worker {
     const onReleased = (claim: Claim): void => this.#revoke(claim);
     this.#claimer = new Claimer({ consumer, table, lease: this.#lease, pace, onReleased, onChange });
     const leaseEnded = new Wakeup(consumer);
-    this.#control = new Control(consumer, (hasEnded) => {
+    const onControl = (hasEnded: boolean): void => {
       if (hasEnded) leaseEnded.notify();
       this.#dropCancelled();
       onChange();
-    });
+    };
+    this.#control = new Control(consumer, onControl, () => !holdsJobs() && this.#control.limiter.waitMs <= 0);
     void consumer.loop(async () => {
       await leaseEnded.wait();
       await consumer.persist(() => failures.recover(() => this.#claimEnded()));
@@ -326,6 +327,7 @@ export class QueueWorker<Message> implements Worker {
       const room = this.#freeSlots * this.#settings.batching.sizeAt(this.#nowMs) - this.#table.waiting.length;
       return { ...allowed, jobs: Math.max(0, Math.min(allowed.jobs, room)) };
     };
+    this.#control.endPause();
     this.#claimer.claim(lane, { ...order, lease, allowance });
   }
 
