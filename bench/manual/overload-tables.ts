@@ -21,10 +21,10 @@ const head = [
   'missed goals',
 ];
 
-const cellsOf = (points: readonly Point[]): string[] => [
+const cellsOf = (points: readonly Point[], knowsOutcomes = true): string[] => [
   spreadIn(points, 'offered'),
   spreadIn(points, 'goodput'),
-  spread(points.map(({ unknownShare }) => 1_000 * unknownShare)),
+  knowsOutcomes ? spread(points.map(({ unknownShare }) => 1_000 * unknownShare)) : '–',
   number(sumOf(points, 'lightFailures')),
   spreadIn(points, 'lightP99Ms'),
   spread(points.map(({ recoveryMs }) => recoveryMs / 1_000)),
@@ -50,7 +50,7 @@ export const realOverload: Table<Report> = {
         curves.map(({ name, capacity, points }) => [
           name,
           figure(capacity),
-          ...cellsOf(points),
+          ...cellsOf(points, name !== 'etcd'),
           name === 'etcd' ? '–' : missedIn(points, settings.timeout),
         ]),
       ),

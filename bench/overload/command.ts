@@ -9,6 +9,7 @@ import { benchmark, requireAvailable, type BenchmarkRun } from '../runner/comman
 import { Stage } from '../runner/stage.ts';
 import { steadyOption, type WarmUps } from '../runner/warm-up.ts';
 import { DtpSession, startDtp } from '../targets/dtp.ts';
+import { EtcdSession } from '../targets/etcd-session.ts';
 import { etcd } from '../targets/etcd.ts';
 import { inSimulation, resources, workloads, type Setup } from './simulated.ts';
 import { measureCapacity, measureLoad, missedGoals, rateOf, type Call, type Point, type Subject } from './traffic.ts';
@@ -72,7 +73,9 @@ async function* real(name: 'dtp-cluster' | 'etcd', options: Options, warmUps: Wa
   let keys = 0;
   const newClient = async (): Promise<Call> => {
     const session = stage.own(
-      name === 'etcd' ? await etcd.connect(address) : new DtpSession(await connect({ nodes: address.urls, timeoutMs })),
+      name === 'etcd'
+        ? new EtcdSession(address.urls, timeoutMs)
+        : new DtpSession(await connect({ nodes: address.urls, timeoutMs })),
     );
     return () => session.put(`key${keys++ % 100_000}`, value);
   };

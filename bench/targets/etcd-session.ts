@@ -44,12 +44,14 @@ export class EtcdSession implements Session {
   readonly counters = null;
   readonly ranges: Ranges = this;
   readonly #urls: readonly string[];
+  readonly #timeoutMs: number | undefined;
   readonly #connections = new Map<string, GrpcConnection>();
   /** Calls go to the leader, because any other member would forward them to it. */
   #leader: string;
   #checkedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(urls: readonly string[]) {
+  constructor(urls: readonly string[], timeoutMs?: number) {
+    this.#timeoutMs = timeoutMs;
     this.#urls = urls;
     this.#leader = urls[0] as string;
   }
@@ -146,7 +148,7 @@ export class EtcdSession implements Session {
   #connection(url: string): GrpcConnection {
     let connection = this.#connections.get(url);
     if (connection === undefined || connection.isClosed)
-      this.#connections.set(url, (connection = new GrpcConnection(url)));
+      this.#connections.set(url, (connection = new GrpcConnection(url, this.#timeoutMs)));
     return connection;
   }
 }

@@ -34,6 +34,7 @@ interface Call {
 
 export class GrpcConnection {
   readonly #host: string;
+  readonly #timeoutMs: number | undefined;
   readonly #socket: Socket;
   readonly #calls = new Map<number, Call>();
   /** Calls that are waiting for space in a flow-control window. */
@@ -47,7 +48,9 @@ export class GrpcConnection {
   #initialWindowBytes = defaultWindowBytes;
   #receivedBytes = 0;
 
-  constructor(url: string) {
+  /** With `timeoutMs`, the server gives up each call after that time. */
+  constructor(url: string, timeoutMs?: number) {
+    this.#timeoutMs = timeoutMs;
     const { host, hostname, port } = new URL(url);
     this.#host = host;
     this.#socket = connect({ host: hostname, port: Number(port), noDelay: true });
@@ -99,6 +102,7 @@ export class GrpcConnection {
     add(':path', path);
     add('content-type', 'application/grpc');
     add('te', 'trailers');
+    if (this.#timeoutMs !== undefined) add('grpc-timeout', `${this.#timeoutMs}m`);
     return Buffer.from(bytes);
   }
 
@@ -147,7 +151,10 @@ export class GrpcConnection {
       at = end;
     }
     this.#input = input.subarray(at);
-    for (const call of this.#blocked) this.#sendData(call);
+    for (const call of this.#blocked) {
+      if (this.#windowBytes <= 0) break;
+      this.#sendData(call);
+    }
     if (this.#receivedBytes < ownWindowBytes / 64) return;
     this.#send(types.windowUpdate, 0, 0, uint32(this.#receivedBytes));
     this.#receivedBytes = 0;
