@@ -35,6 +35,7 @@ import { registerReplay } from './replay/command.ts';
 import { registerRestarts } from './restarts/command.ts';
 import { registerScale } from './scale/command.ts';
 import { registerSecurity } from './security/command.ts';
+import { registerSoak } from './soak/command.ts';
 import { registerTimeline } from './timeline/command.ts';
 import { registerWorkflows } from './workflows/command.ts';
 
@@ -73,6 +74,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- networks --part simulated
   npm run bench -- overload --part simulated --nodes 3
   npm run bench -- order-entry --target plain,serializable
+  npm run bench -- soak --minutes 5
   npm run bench -- instructions --workload put
   npm run bench -- micro
   npm run bench -- floor
@@ -109,6 +111,7 @@ registerDashboard(program);
 registerNetworks(program);
 registerOverload(program);
 registerOrderEntry(program);
+registerSoak(program);
 registerInstructions(program);
 registerIdle(program);
 registerMicro(program);

@@ -21,7 +21,7 @@ export class OrderEntry implements Application {
     return this.#db.setMany(this.rows.initial(), { timeoutMs: 60_000 });
   }
 
-  newOrder(input: InputOf['newOrder'], onRun: () => void): Promise<void> {
+  newOrder(input: InputOf['newOrder'], onRun: (tx: Transaction) => void): Promise<void> {
     const { w, d, c, lines } = input;
     const { warehouse, district, customer, item, stock, nextOrder, isTuned } = this.rows;
     return this.#transact(onRun, async (tx) => {
@@ -43,7 +43,7 @@ export class OrderEntry implements Application {
     });
   }
 
-  payment(input: InputOf['payment'], onRun: () => void): Promise<void> {
+  payment(input: InputOf['payment'], onRun: (tx: Transaction) => void): Promise<void> {
     const { w, d, cents } = input;
     const { warehouse, district, customer, history, paid, isTuned } = this.rows;
     return this.#transact(onRun, async (tx) => {
@@ -88,9 +88,9 @@ export class OrderEntry implements Application {
     });
   }
 
-  /** No transaction may run meanwhile. */
-  async audit(): Promise<Audit> {
-    const [db, rows, { sizes }] = [this.#db, this.rows, this.#inputs];
+  /** No transaction may run meanwhile, unless `db` is a snapshot. */
+  async audit(db: Reader & Pick<Transaction, 'count'> = this.#db): Promise<Audit> {
+    const [rows, { sizes }] = [this.rows, this.#inputs];
     const totals: Audit = { orders: 0, cents: 0, broken: [] };
     for (const w of upTo(sizes.warehouses)) {
       let sum = 0;
@@ -130,9 +130,9 @@ export class OrderEntry implements Application {
     tx.set(rows.customer(w, d, head!.c), { ...buyer, balance });
   }
 
-  #transact<T>(onRun: () => void, fn: (tx: Transaction) => Promise<T>): Promise<T> {
+  #transact<T>(onRun: (tx: Transaction) => void, fn: (tx: Transaction) => Promise<T>): Promise<T> {
     return this.#db.transaction((tx) => {
-      onRun();
+      onRun(tx);
       return fn(tx);
     });
   }

@@ -1,0 +1,73 @@
+/** `npm run bench -- soak`: order entry with jobs and workflows on a secured cluster, through faults, for half an hour. */
+import type { Command } from 'commander';
+import { space } from '../../client/index.ts';
+import { whole } from '../options.ts';
+import { OrderEntry } from '../order-entry/application.ts';
+import { Inputs, upTo, usualSizes } from '../order-entry/inputs.ts';
+import { number, say, table } from '../report/table.ts';
+import { benchmark, requireAvailable, type BenchmarkRun } from '../runner/command.ts';
+import { backupEveryUnits, checkEnd, offerLoad, runPhases, units, type Soak } from './course.ts';
+import { Monitor } from './monitor.ts';
+import { services, SoakSite } from './site.ts';
+import { Traffic } from './traffic.ts';
+import type { Comparison } from './window.ts';
+
+type Options = Readonly<Record<'minutes' | 'rate', number>>;
+
+const fullMinutes = 30;
+const handleCount = 2;
+
+async function prepare({ minutes, rate }: Options, run: BenchmarkRun): Promise<Soak> {
+  const unitMs = (60_000 * minutes) / units;
+  // A short run would otherwise never drop history or tombstones, and its windows would have no checkpoint.
+  const shortened = {
+    history: { windowMs: Math.max(20_000, 5 * unitMs) },
+    store: { checkpointIntervalMs: 1_000 },
+    timing: { tombstoneCollectionIntervalMs: Math.max(10_000, unitMs) },
+  };
+  const site = await SoakSite.start(run, minutes < fullMinutes ? shortened : {}, backupEveryUnits * unitMs);
+  const monitor = new Monitor(site);
+  const inputs = new Inputs(usualSizes);
+  const handles = await Promise.all(
+    upTo(handleCount).map(async () => new OrderEntry({ space }, run.own(await site.connect()), 'tuned', inputs)),
+  );
+  const application = handles[0]!;
+  await application.load();
+  await Promise.all(services.map((name) => site.startService(name)));
+  return { site, monitor, application, traffic: new Traffic(handles, inputs, monitor), rate, unitMs };
+}
+
+function judge(comparisons: readonly Comparison[], minutes: number, monitor: Monitor): void {
+  const rows = comparisons.map(({ name, first, last, limit }) => [name, ...[first, last, limit].map(number)]);
+  say(`\n${table([['', 'first window', 'last window', 'limit'], ...rows])}\n`);
+  if (minutes < fullMinutes) return say(`The limits apply from ${fullMinutes} minutes on. This warm-up was too short.`);
+  for (const { name, first, last, matches } of comparisons)
+    if (!matches) monitor.fault(`${name} rose from ${number(first)} to ${number(last)}`);
+}
+
+async function measure(options: Options, run: BenchmarkRun): Promise<void> {
+  requireAvailable(process.platform === 'linux' ? null : 'The soak run needs Linux to measure memory.');
+  const soak = await prepare(options, run);
+  const { site, monitor, traffic, unitMs } = soak;
+  const stop = new AbortController();
+  const [, , comparisons] = await Promise.all([
+    monitor.watch(unitMs, stop.signal),
+    offerLoad(soak, stop.signal),
+    runPhases(soak).finally(() => stop.abort()),
+  ]);
+  judge(comparisons, options.minutes, monitor);
+  await checkEnd(soak);
+  const { faults, failures, intervals } = monitor;
+  for (const [name, count] of Object.entries(failures)) say(`${name}: ${count} calls failed`);
+  run.reportFaults(faults);
+  run.write({ comparisons, committed: traffic.committed, failures, faults, intervals });
+  site.cluster.keepDirectory = faults.length > 0;
+  if (faults.length > 0) say(`Logs and data are kept in ${site.cluster.directory}, and their key in ${site.keyFile}.`);
+}
+
+export function registerSoak(command: Command): void {
+  benchmark(command, 'soak', measure)
+    .description('order entry with jobs, workflows and a continuous backup, through kills, bursts and a sick node')
+    .option('--minutes <n>', 'length of the load', whole(1, 600), fullMinutes)
+    .option('--rate <n>', 'calls that begin each second', whole(10, 10_000), 50);
+}
