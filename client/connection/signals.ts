@@ -35,3 +35,19 @@ export function unfollow(signal: AbortSignal, call: Abortable): void {
   followed.delete(signal);
   signal.removeEventListener('abort', following.listener);
 }
+
+/** Aborts `target` with the signal until `work` has ended. `AbortSignal.any` would leave a reference in the signal for ever. */
+export async function whileFollowing<T>(
+  signal: AbortSignal | undefined,
+  target: Abortable,
+  work: () => Promise<T>,
+): Promise<T> {
+  if (signal === undefined) return work();
+  if (signal.aborted) target.abort(signal.reason);
+  else follow(signal, target);
+  try {
+    return await work();
+  } finally {
+    unfollow(signal, target);
+  }
+}

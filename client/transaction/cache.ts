@@ -36,7 +36,7 @@ export interface Cached {
 
 interface Entry {
   version: Version;
-  value: Uint8Array;
+  value: Uint8Array | string;
   /** It may have another value by now, or it is not known which it has. */
   isOver: boolean;
   learnedAtMs: number;
@@ -63,7 +63,9 @@ export class Cache {
   /** What is known of the key, if it can be counted on. */
   find(key: EncodedKey): Cached | undefined {
     const entry = this.#entries?.get(key);
-    return entry !== undefined && this.#isUsable(entry) ? entry : undefined;
+    if (entry === undefined || !this.#isUsable(entry)) return undefined;
+    const { version, value, confirmations } = entry;
+    return { version, value: typeof value === 'string' ? Buffer.from(value, 'latin1') : value, confirmations };
   }
 
   #isUsable({ isOver, penalty, learnedAtMs }: Entry): boolean {
@@ -97,13 +99,14 @@ export class Cache {
     if (value === null || hasExpiry(value)) return this.forget(key);
     const penalty = known === undefined ? 0 : Math.max(0, known.penalty - Number(known.version === version));
     const learnedAtMs = this.#nowMs();
-    const copy = known?.version === version && Buffer.compare(known.value, value) === 0 ? known.value : detached(value);
+    const copy = detached(value);
     if (known?.value.length !== value.length) {
       return void this.#entries.set(key, { version, value: copy, isOver: false, learnedAtMs, penalty, confirmations: known?.confirmations ?? 0 });
     }
     // Where the size is the same, `set` would change the order of use alone, which `find` keeps.
     known.version = version;
-    known.value = copy;
+    // An unchanged row keeps its old string, so that the new one dies young.
+    if (known.value !== copy) known.value = copy;
     known.isOver = false;
     known.learnedAtMs = learnedAtMs;
     known.penalty = penalty;
@@ -133,7 +136,12 @@ export class Cache {
   }
 }
 
-/** What was decoded may hold on to the frame that it came in; a large value that this client has encoded has its memory to itself. */
-function detached(value: Uint8Array): Uint8Array {
-  return value.byteLength === value.buffer.byteLength ? value : Buffer.from(value);
+/**
+ * A view would keep its whole frame alive, and a copy from Node's pool the 8 KiB around it. A buffer of its own is slow to allocate.
+ * So a value is kept as a Latin-1 string, unless it has its memory to itself already.
+ */
+function detached(value: Uint8Array): Uint8Array | string {
+  const { buffer, byteOffset, byteLength } = value;
+  if (byteLength === buffer.byteLength) return value;
+  return (value instanceof Buffer ? value : Buffer.from(buffer, byteOffset, byteLength)).toString('latin1');
 }

@@ -1,4 +1,5 @@
 /** Waits for the row that holds the result of a saga or of a workflow's run. */
+import { whileFollowing } from '../../connection/signals.ts';
 import type { Key, KeyPart } from '../../keys/keys.ts';
 import { invalid, refuseUnknown } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
@@ -33,9 +34,14 @@ export async function awaitResult<R>(
   const { signal: given } = options;
   if (given !== undefined && typeof given?.addEventListener !== 'function')
     throw invalid('signal', 'an AbortSignal', given);
-  const timeout = new AbortController();
-  const timer = timeoutMs === Infinity ? undefined : routerOf(db).later(timeoutMs, () => timeout.abort());
-  const signal = given === undefined ? timeout.signal : AbortSignal.any([timeout.signal, given]);
+  const stop = new AbortController();
+  const { signal } = stop;
+  let hasTimedOut = false;
+  const timeOut = (): void => {
+    hasTimedOut = true;
+    stop.abort();
+  };
+  const timer = timeoutMs === Infinity ? undefined : routerOf(db).later(timeoutMs, timeOut);
   const wait = async (): Promise<R | undefined> => {
     const watch = db.watch<R>(key, { signal });
     await watch.ready;
@@ -47,7 +53,7 @@ export async function awaitResult<R>(
   };
   try {
     for (;;) {
-      const result = await wait().catch((error: unknown) => {
+      const result = await whileFollowing(given, stop, wait).catch((error: unknown) => {
         // Like a watch, the wait outlasts an outage.
         const passes =
           error instanceof DtpError &&
@@ -57,7 +63,7 @@ export async function awaitResult<R>(
       if (result !== undefined) return result;
     }
   } catch (error) {
-    if (!timeout.signal.aborted) throw error;
+    if (!hasTimedOut) throw error;
     throw new DtpError('deadline-exceeded', `${subject} did not finish within ${timeoutMs} ms. It continues.`, { id });
   } finally {
     timer?.cancel();

@@ -1,4 +1,5 @@
 /** Lists a range, then follows its changes, and starts over when the history is gone. */
+import { whileFollowing } from '../../connection/signals.ts';
 import type { KeyPart } from '../../keys/keys.ts';
 import { refuseUnknown } from '../../options.ts';
 import { isInstantLost } from '../../ranges/page-call.ts';
@@ -32,9 +33,11 @@ export class Follower<Value = unknown, K = readonly KeyPart[]> implements AsyncI
   readonly #db: Handle<unknown>;
   readonly #selector: Selector;
   readonly #options: FollowOptions;
-  readonly #closing = new AbortController();
+  /** Ends the list, when the follower is closed or the caller's signal fires. */
+  readonly #stop = new AbortController();
   readonly #events: AsyncGenerator<FollowEvent, undefined>;
   #watch: Watch | null = null;
+  #isClosed = false;
 
   /** Made by `db.follow`. */
   constructor(db: Handle<unknown>, selector: Selector, options: FollowOptions = {}) {
@@ -64,7 +67,8 @@ export class Follower<Value = unknown, K = readonly KeyPart[]> implements AsyncI
 
   /** Ends the loop without an error, even if it is waiting. */
   async close(): Promise<void> {
-    this.#closing.abort();
+    this.#isClosed = true;
+    this.#stop.abort();
     await this.#watch?.close();
   }
 
@@ -73,18 +77,14 @@ export class Follower<Value = unknown, K = readonly KeyPart[]> implements AsyncI
     return this.close();
   }
 
-  get #isClosed(): boolean {
-    return this.#closing.signal.aborted;
-  }
-
   async *#follow(): AsyncGenerator<FollowEvent, undefined> {
     const { partitions, keysOnly, timeoutMs, onInvalid, signal: callers } = this.#options;
-    const signal = callers === undefined ? this.#closing.signal : AbortSignal.any([callers, this.#closing.signal]);
+    const { signal } = this.#stop;
     for (let from = this.#options.from || undefined; !this.#isClosed; from = undefined) {
       try {
         if (from === undefined) {
           const list = this.#db.list(this.#selector, { partitions, keysOnly, timeoutMs, onInvalid, signal });
-          const rows = await list.toArray();
+          const rows = await whileFollowing(callers, this.#stop, () => list.toArray());
           from = list.watchCursor;
           yield { type: 'rows', version: list.at as number, rows };
         }
@@ -95,7 +95,7 @@ export class Follower<Value = unknown, K = readonly KeyPart[]> implements AsyncI
         if (this.#isClosed) return;
         if (isInstantLost(error)) continue;
         // Like a watch, the list waits for an unavailable cluster unless the caller has set a timeout.
-        const waits = error instanceof DtpError && error.retryable && timeoutMs === undefined && !signal.aborted;
+        const waits = error instanceof DtpError && error.retryable && timeoutMs === undefined && callers?.aborted !== true;
         if (!waits) throw error;
         await this.#pause();
       }

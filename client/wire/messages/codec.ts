@@ -16,7 +16,7 @@ import { bodyFaultOf, faultOf } from './grammar.ts';
 import type { Body } from './transaction.ts';
 import type { Message } from './messages.ts';
 import { BadEncoding, readPlain } from './plain-reader.ts';
-import { writePlain } from './plain-writer.ts';
+import { writeLasting, writePlain } from './plain-writer.ts';
 
 /** The bytes are no frame, body or value of ours. The message is ours and bounded: safe to log. */
 export class BadFrame extends DtpError {
@@ -97,7 +97,7 @@ export function checkMessages(messages: readonly unknown[], version?: number): M
 
 /** A transaction's reads and writes as the opaque bytes that nodes carry and store. */
 export function encodeBody(body: Body): Uint8Array {
-  return writePlain(body);
+  return writeLasting(body);
 }
 
 /** Registered, because the embedded node has its own copy of this module. */

@@ -144,8 +144,14 @@ class PlainWriter {
 }
 
 const writer = new PlainWriter();
+const lastingWriter = new PlainWriter();
 
 /** The result shares its memory with other results. `undefined` becomes nil. */
 export function writePlain(value: unknown): Buffer {
   return writer.encode(value);
+}
+
+/** For a result that is kept for long. Among those of `writePlain`, it would keep every frame around it alive. */
+export function writeLasting(value: unknown): Buffer {
+  return lastingWriter.encode(value);
 }
