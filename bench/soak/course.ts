@@ -86,7 +86,9 @@ export async function runPhases(soak: Soak): Promise<Comparison[]> {
   const audit = (): Promise<void> => auditSnapshot(site.admin, application, traffic);
 
   // This kill is early, so that one process of the backup lives through both windows.
-  await phase(1, 'kill of the backup', () => site.endService('backup', 'SIGKILL').then(() => site.startService('backup')));
+  await phase(1, 'kill of the backup', () =>
+    site.endService('backup', 'SIGKILL').then(() => site.startService('backup')),
+  );
   await phase(4, 'audit', audit);
   const first = await phase(warmUpUnits, 'first window', () => monitor.measure(windowUnits * unitMs));
   for (const { at, name, cause } of disturbances) {
@@ -106,7 +108,9 @@ export async function checkEnd(soak: Soak): Promise<void> {
   const [original, restored] = await Promise.all([
     monitor.attempt('audit of the cluster', () => auditAtRest(site.admin, application, traffic)),
     monitor.attempt('restore and its audit', () => auditRestored(soak)),
-    monitor.attempt('comparison of the replicas', async () => assert.ok((await site.admin.verify()).identical, 'they differ')),
+    monitor.attempt('comparison of the replicas', async () =>
+      assert.ok((await site.admin.verify()).identical, 'they differ'),
+    ),
   ]);
   if (original && restored && original !== restored) monitor.fault('the restored customers or stock differ');
 }
@@ -116,7 +120,8 @@ async function auditRestored({ site, application, traffic, monitor }: Soak): Pro
   const encryption = { key: { file: site.keyFile } };
   const backups = await listBackups(site.series, { encryption });
   const ends = new Set(backups.map(({ restorableUntil }) => restorableUntil));
-  if (ends.size !== 1 || ends.has(undefined)) monitor.fault(`the stream has a gap; its spans end at ${[...ends].join()}`);
+  if (ends.size !== 1 || ends.has(undefined))
+    monitor.fault(`the stream has a gap; its spans end at ${[...ends].join()}`);
   if (!backups.every(({ encrypted }) => encrypted)) monitor.fault('a backup is not encrypted');
   await using copy = await open(path.join(site.cluster.directory, 'restored'), { encryption, timeoutMs: 60_000 });
   monitor.note(`${(await copy.restore(site.series, { drill: true })).keys} keys are restored`);

@@ -93,7 +93,8 @@ export class Monitor implements TrafficListener {
       const longest = longestMs(times.call);
       this.intervals.push({ endMs, phase: this.phase, counts, failed, longestMs: longest, cores, ...figures });
       const parts = Object.entries(counts).map(
-        ([work, count]) => `${count} ${work}s ${number(figures['median ms'][work]!)}/${number(figures['p99 ms'][work]!)}`,
+        ([work, count]) =>
+          `${count} ${work}s ${number(figures['median ms'][work]!)}/${number(figures['p99 ms'][work]!)}`,
       );
       const memory = names.map((name) => number(figures['private MiB'][name] ?? Number.NaN)).join(' ');
       parts.push(`longest call ${number(longest)}`, `${failed} failed`, `${cores.toFixed(2)} cores`, `${memory} MiB`);

@@ -42,7 +42,7 @@ export class Traffic {
   async offer(perSecond: number, signal: AbortSignal): Promise<void> {
     const schedule = new Schedule(perSecond, performance.now());
     for (; !signal.aborted; await sleep(Math.max(1, schedule.nextAtMs - performance.now()))) {
-      for (const nowMs = performance.now(); schedule.nextAtMs <= nowMs; ) {
+      for (const nowMs = performance.now(); schedule.nextAtMs <= nowMs;) {
         const call: Promise<unknown> = this.#call(schedule.take()).then(() => this.#running.delete(call));
         this.#running.add(call);
       }

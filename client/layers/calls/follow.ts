@@ -95,7 +95,8 @@ export class Follower<Value = unknown, K = readonly KeyPart[]> implements AsyncI
         if (this.#isClosed) return;
         if (isInstantLost(error)) continue;
         // Like a watch, the list waits for an unavailable cluster unless the caller has set a timeout.
-        const waits = error instanceof DtpError && error.retryable && timeoutMs === undefined && callers?.aborted !== true;
+        const waits =
+          error instanceof DtpError && error.retryable && timeoutMs === undefined && callers?.aborted !== true;
         if (!waits) throw error;
         await this.#pause();
       }
