@@ -159,8 +159,8 @@ export abstract class Call<R> implements Abortable {
       return new DtpError(obstacle, this.subject + told, details, options);
     }
     if (isForOverload(obstacle)) {
-      const told = `${this.subject}Nothing was written: ${event}, because ${fieldsOf(obstacle).message}.${this.remark}`;
-      return new DtpError(why, told, { ...details, overloaded: true }, options);
+      const interruption = `${event}, because ${fieldsOf(obstacle).message}.${this.remark}`;
+      return new DtpError(why, `${this.subject}Nothing was written: ${interruption}`, { ...details, interruption, overloaded: true }, options);
     }
     const { code, message } = errorOf(obstacle);
     return new DtpError(code, `${this.subject}${message} (This lasted until ${event}.)`, { ...details, ...heldIn(message) }, options);

@@ -1,8 +1,12 @@
 import { expect, it } from 'vitest';
 import { retryRequest } from '../../../client/admin/retry-request.ts';
-import { DtpError, space } from '../../../client/index.ts';
+import { DtpError, queue, space } from '../../../client/index.ts';
+import { withProgress } from '../../../client/partial-work.ts';
 import { routerOf } from '../../../client/router-of.ts';
+import { addNames } from '../../../client/wire/messages/fields.ts';
+import { Tag } from '../../../client/wire/messages/messages.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { FakeCluster, scriptAll } from './fake-cluster.ts';
 
 const row = space<{ n: unknown }>('row', { by: { n: ({ n }) => n } });
 const rows = (count) => Array.from({ length: count }, (_, n) => [row(n), { n }]);
@@ -23,6 +27,34 @@ it.each([
     await expect(call(db, { signal: stop.signal })).rejects.toMatchObject({ code: 'cancelled', definite: true });
   }),
 );
+
+it('an interrupted purge reports what it has cancelled', () =>
+  simulate({ nodes: 1 }, async ({ db, sleep }) => {
+    const mails = queue('mails');
+    for (let n = 0; n < 40; n++) await db.enqueue(mails, n, { priority: n % 5, orderBy: String(n % 10) });
+    const stop = new AbortController();
+    const purging = db.queues.purge(mails, { signal: stop.signal }).catch((cause) => cause);
+    while ((await db.queues.status(mails)).depth > 35) await sleep(1);
+    stop.abort();
+    const error = await purging;
+    expect(error).toMatchObject({ definite: false, details: { partial: true } });
+    expect(error.message).toMatch(/^The purge of mails cancelled \d+ jobs; /);
+  }));
+
+it('a step that times out under overload does not say that the whole call wrote nothing', async () => {
+  const cluster = new FakeCluster();
+  const db = await cluster.connect();
+  scriptAll(cluster, ([tag, request], session) => {
+    if (tag !== Tag.commit) return false;
+    session.send(addNames([Tag.failed, request, 'deadline-exceeded', 'the node is busy'], { overloaded: true }));
+    return true;
+  });
+  const queued = await cluster.world.settle(db.set('k', 1, { timeoutMs: 200 }).catch((cause) => cause));
+  expect(queued.details.overloaded).toBe(true);
+  const { message } = withProgress(queued, { hasChanged: true, summary: '5 keys were written', counts: {} });
+  expect(queued.message).toContain('Nothing was written');
+  expect(message).not.toContain('Nothing was written');
+});
 
 it('setMany is definite only if that call wrote nothing', () =>
   simulate({ nodes: 1 }, async ({ db }) => {
