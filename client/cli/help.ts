@@ -84,8 +84,13 @@ export function organizeHelp(program: Command, { asJson = false }: { asJson?: bo
     const [title] = Object.entries(commandGroups).find(([, names]) => names.includes(name)) ?? [];
     if (title !== undefined) command.helpGroup(`${title}:`);
     const similar = seeAlso(name);
-    if (similar === undefined) continue;
-    command.addHelpText('after', `\n${similar}`);
-    if (!asJson) command.showHelpAfterError(`(dtp ${name} --help lists its flags)\n\n${similar}`);
+    if (similar !== undefined) command.addHelpText('after', `\n${similar}`);
+    if (!asJson) pointToHelp(command, `dtp ${name}`, similar);
   }
+}
+
+function pointToHelp(command: Command, words: string, similar?: string): void {
+  const hint = `(${words} --help lists its ${command.commands.length > 0 ? 'commands' : 'flags'})`;
+  command.showHelpAfterError(similar === undefined ? hint : `${hint}\n\n${similar}`);
+  for (const child of command.commands) pointToHelp(child, `${words} ${child.name()}`);
 }

@@ -2,6 +2,7 @@
 import { progressIn } from '../admin/change-wait.ts';
 import { newestOf, type NodeStatus } from '../admin/status.ts';
 import { movesPartitions } from '../wire/messages/healing.ts';
+import { withSchemeOf } from '../wire/transport/scheme.ts';
 import { healingIn } from './healing.ts';
 
 /** An operator's change in progress and what it is waiting for. healing.ts describes the cluster's own changes. */
@@ -30,9 +31,12 @@ export function describeDifferences(nodes: readonly NodeStatus[]): string[] {
     .filter((text) => text !== '')
     .map((text) => {
       const ids = nodes.filter((node) => textOf(node) === text).map(({ id }) => id);
-      return `The configuration that ${ids.join(', ')} started with differs: ${text}`;
+      return `The configuration that ${ids.join(', ')} started with differs: ${withSchemeOf(nodes, text)}`;
     });
   return lines.length === 0
     ? []
-    : [...lines, 'This is harmless; dtp change --write-config updates the file for the next start'];
+    : [
+        ...lines,
+        'This is harmless; dtp change --write-config updates the file, and the warning ends when those nodes restart',
+      ];
 }

@@ -106,7 +106,7 @@ function effectOnCallers({ nodes, groups }: ClusterState): string {
   const share = (count: number): string =>
     count === total ? 'all partitions' : `${count.toLocaleString('en-US')} of ${plural(total, 'partition')}`;
   if (unavailable > 0) return `Writes fail in ${share(unavailable)}: fewer than a majority of the replicas can vote.`;
-  if (worst.unavailable > 0) return `Calls fail in up to ${share(worst.unavailable)} until the resync is complete.`;
+  if (worst.unavailable > 0) return `Calls can fail in ${share(worst.unavailable)} until the resync is complete.`;
   const margin = worst.atRisk > 0 ? ` One more failure can make ${share(worst.atRisk)} unavailable.` : '';
   return `Reads and writes continue on the other replicas.${margin}`;
 }

@@ -17,6 +17,7 @@ import {
 } from '../wire/embedded.ts';
 import type { EncryptionOptions } from '../formats/encryption/options.ts';
 import type { Environment } from '../wire/environment.ts';
+import { DtpError } from '../wire/errors.ts';
 import { auditSettingsOf, type AuditOption } from './audit-option.ts';
 import { loadEngine } from './engine.ts';
 import { memoryLocation, parseLocation } from './location.ts';
@@ -131,7 +132,10 @@ async function openEmbedded(
     );
   } catch (error) {
     await embedded.detach();
-    throw error;
+    const hasLogin = (complete.token ?? complete.user) !== undefined;
+    if (!(error instanceof DtpError) || error.code !== 'login-failed' || !hasLogin) throw error;
+    const advice = 'If the login is meant for a cluster, open this database without it: unset DTP_TOKEN and DTP_USER.';
+    throw new DtpError(error.code, error.message, { ...error.details, advice }, { cause: error });
   }
 }
 

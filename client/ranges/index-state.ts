@@ -44,10 +44,11 @@ export async function requireBuilt(
     return;
   }
   // The first write to an empty space marks its indexes as built, and may have happened between these reads.
-  if ((await isEmptySpace(router, index.space, moment, options)) || (await isBuilt(router, index, moment, options)))
-    return;
+  const content = await contentOfSpace(router, index.space, moment, options);
+  if (content === 'empty' || (await isBuilt(router, index, moment, options))) return;
   const message = `The ${index.label} ${isPresent ? 'is not built yet' : 'was not built at that time'}, so a lookup could miss rows.`;
-  throw new DtpError('index-not-built', message, { space: index.space, index: index.name });
+  const remedy = isPresent && !index.isOfTable ? ' db.reindex(space) builds it.' : '';
+  throw new DtpError('index-not-built', message + remedy, { space: index.space, index: index.name });
 }
 
 /** Unique and other indexes have different entries, so an index whose `unique` has changed is not built. */
@@ -61,22 +62,22 @@ export async function isBuilt(
   return decodeOf(stateKey, value) === isUnique;
 }
 
-/** False also if the caller may not read the whole space, including its families. */
-export async function isEmptySpace(
+/** `forbidden` if the caller may not read the whole space, including its families. */
+export async function contentOfSpace(
   router: Router,
   name: string,
   moment: Moment,
   options: OperationOptions,
-): Promise<boolean> {
+): Promise<'empty' | 'rows' | 'forbidden'> {
   try {
     for (const selector of [[name], { startsWith: [[name]] }]) {
       const { range } = select(selector, router.view.partitions);
       const pager = new Pager(router, asking(router, options), { range, moment, flags: RangeFlag.keysOnly });
-      while (!pager.isDone) if ((await pager.next(1)).count > 0) return false;
+      while (!pager.isDone) if ((await pager.next(1)).count > 0) return 'rows';
     }
-    return true;
+    return 'empty';
   } catch (error) {
-    if (error instanceof DtpError && error.code === 'not-allowed') return false;
+    if (error instanceof DtpError && error.code === 'not-allowed') return 'forbidden';
     throw error;
   }
 }

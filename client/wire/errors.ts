@@ -14,7 +14,7 @@ export const errorCodes = {
   'deadline-exceeded': { definite: true, retryable: true, advice: 'Allow more time (timeoutMs), or find out why the cluster is slow (dtp status).' },
   'cancelled': { definite: true, retryable: true, advice: 'The caller’s AbortSignal fired before anything was committed.' },
   'unreachable': { definite: true, retryable: true, advice: 'Start the nodes (dtp up, on one machine), or correct the addresses.' },
-  'unavailable': { definite: true, retryable: true, advice: 'A majority of some replica group is down or out of sync; start the missing nodes, and wait until dtp status shows 0 in the "doubtful" column.' },
+  'unavailable': { definite: true, retryable: true, advice: 'dtp status names the cause; if nodes are down, start them, and wait until the column "out of sync" shows 0.' },
   'overloaded': { definite: true, retryable: true, advice: 'A bounded queue is full; slow down and try again.' },
   'wrong-view': { definite: true, retryable: true, advice: 'The cluster’s membership changed; the client fetches the new view and retries automatically.' },
   'number-void': { definite: true, retryable: true, advice: 'The transaction number was not granted to this session, or was revoked; the client gets a new one automatically.' },

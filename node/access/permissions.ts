@@ -14,6 +14,7 @@ import {
   Tag,
   type Commit,
   type Get,
+  type Message,
   type MessageOf,
   type Propose,
   type Read,
@@ -133,7 +134,19 @@ function range(message: RangeMessage | Watch, principal: Principal, { partitions
   if (denial !== null) return denial;
   const isWhole = from === '' && to === endOfKeys && first === 0 && end >= partitions;
   const isInstant = message[0] === Tag.range && fieldsOf(message).limit === 0 && (isWhole || to <= beginningOfKeys);
-  return isInstant ? null : lackIn([{ from, to }], principal.rights);
+  const lack = isInstant ? null : lackIn([{ from, to }], principal.rights);
+  return lack !== null && isIndexCheck(message) ? `${lack}, which tell whether that space has indexes` : lack;
+}
+
+const indexFamily = `${featureRange.from}\x02index\0\x02`;
+
+/** Whether the message lists only the names of one space's indexes. Commands do that to warn that they bypass them. */
+export function isIndexCheck(message: Message): boolean {
+  if (message[0] !== Tag.range) return false;
+  const { from, to, flags } = fieldsOf(message);
+  if ((flags & RangeFlag.keysOnly) === 0 || !from.startsWith(indexFamily)) return false;
+  const family = `${from.slice(0, from.indexOf('\0', indexFamily.length))}\0\0`;
+  return from.startsWith(family) && to === `${family}\xff`;
 }
 
 /**
@@ -184,9 +197,11 @@ function lackOf(right: 'read' | 'write', may: (key: Key) => boolean, keys: reado
 
 function lackIn(ranges: readonly Pick<KeyRange, 'from' | 'to'>[], rights: Rights): string | null {
   const foreign = ranges.find((each) => !rights.mayReadRange(each));
-  return foreign === undefined
-    ? null
-    : `read all of the range that begins at ${keyInWords(foreign.from)}: it must lie under one prefix`;
+  if (foreign === undefined) return null;
+  const start = keyInWords(foreign.from);
+  if (rights.mayRead(foreign.from))
+    return `read all of the range that begins at ${start}: it must lie under one permitted prefix`;
+  return featureInWords(foreign.from) === null ? `read the range that begins at ${start}` : `read ${start}`;
 }
 
 const shownCharactersMax = 200;
@@ -199,16 +214,22 @@ function featureInWords(key: Key): string | null {
   const right = Buffer.from(`${feature.slice(1)}:${name.slice(1)}`, 'latin1').toString();
   if (right === 'table:') return 'the list of tables (dtp role set --table)';
   if (/^table:[\w.-]{1,255}$/.test(right)) return `the table ${name.slice(1)} (dtp role set --table)`;
+  if (/^[a-z]{1,20}:$/.test(right))
+    return `the rows of every ${feature.slice(1)} (dtp role set --feature ${feature.slice(1)})`;
   return `the rows of ${inspect(right.slice(0, shownCharactersMax))} (dtp role set --feature)`;
 }
 
 function keyInWords(key: Key): string {
-  const feature = featureInWords(key);
-  if (feature !== null) return feature;
-  const bytes = Buffer.from(key, 'latin1');
+  // A range of families begins with a tuple that lacks its closing byte.
+  const words = featureInWords(key) ?? tupleInWords(key) ?? tupleInWords(`${key}\0`);
+  return words ?? `the key with the bytes ${Buffer.from(key, 'latin1').toString('hex').slice(0, shownCharactersMax)}`;
+}
+
+function tupleInWords(key: Key): string | null {
   try {
-    return inspect(unpack(bytes), { breakLength: Infinity, compact: true }).slice(0, shownCharactersMax);
+    const parts = unpack(Buffer.from(key, 'latin1'));
+    return inspect(parts, { breakLength: Infinity, compact: true }).slice(0, shownCharactersMax);
   } catch {
-    return `the key with the bytes ${bytes.toString('hex').slice(0, shownCharactersMax)}`;
+    return null;
   }
 }

@@ -11,7 +11,7 @@ import { fieldsOf, namesOf, type Fields } from '../../client/wire/messages/field
 import { Tag, type Commit, type Message, type MessageOf } from '../../client/wire/messages/messages.ts';
 import { RangeFlag } from '../../client/wire/messages/range-messages.ts';
 import { formatTxnId, type Key } from '../../client/wire/messages/transaction.ts';
-import type { ClientTag } from '../access/permissions.ts';
+import { isIndexCheck, type ClientTag } from '../access/permissions.ts';
 import type { Users } from '../access/users.ts';
 import { parseBody } from '../commit/body.ts';
 import { operationKeys } from '../commit/coordinator/operations.ts';
@@ -123,6 +123,10 @@ export const actions: { readonly [K in ClientTag]: Action<MessageOf<K>> } = {
 };
 
 export const actionOf = (tag: Tag): Action<Message> | undefined => (actions as Record<number, Action<Message>>)[tag];
+
+/** A command checks for indexes by itself, so that refusal must not look like the user's attempt to list keys. */
+export const nameOfRefusal = (message: Message): string =>
+  isIndexCheck(message) ? 'check-indexes' : (actionOf(message[0])?.name ?? '');
 
 /** Keys are never omitted. A transaction with more than this takes several entries. */
 const keyBytesPerEntry = 1_024;

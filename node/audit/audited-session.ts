@@ -11,7 +11,7 @@ import type { Session, SessionMessage } from '../../client/wire/transport/sessio
 import type { ClientSession } from '../access/authenticated-client.ts';
 import type { Caller } from '../clients/caller.ts';
 import type { Commits } from '../commit/coordinator/commits.ts';
-import { actionOf, type ActionContext, type Recorded } from './actions.ts';
+import { actionOf, nameOfRefusal, type ActionContext, type Recorded } from './actions.ts';
 import type { AuditRecorder } from './recorder.ts';
 
 /** What all sessions of a node share. */
@@ -68,8 +68,8 @@ export class AuditedSession implements ClientSession {
   readonly #unanswered = new Map<number, Unanswered>();
   readonly #transfers = new Map<string, Clearance>();
   readonly #inspections = new Set<string>();
-  /** The tag of the latest request. A denial is sent at once, so it belongs to that one. */
-  #latest: Tag = Tag.get;
+  /** The action of the latest request. A denial is sent at once, so it belongs to that one. */
+  #latest = '';
   #refusedCommits = 0;
   #isReleasing = false;
 
@@ -115,7 +115,7 @@ export class AuditedSession implements ClientSession {
 
   /** Sees a request before it is authorized. */
   received(message: SessionMessage): void {
-    this.#latest = message[0];
+    this.#latest = nameOfRefusal(message);
     // A client that reuses a request number could pass off the response to one request as the result of another.
     if (this.#unanswered.size > 0 && hasRequest(message)) this.#conclude(message[1] as number, 'unknown', {});
   }
@@ -141,7 +141,7 @@ export class AuditedSession implements ClientSession {
     if (this.#unanswered.size > 0 && hasRequest(message) && this.#unanswered.has(message[1] as number))
       this.#answered(message);
     else if (message[0] === Tag.failed && message[2] === 'not-allowed')
-      this.#note({ action: actionOf(this.#latest)?.name ?? '', outcome: 'refused', details: { reason: message[3] } });
+      this.#note({ action: this.#latest, outcome: 'refused', details: { reason: message[3] } });
     this.#session.send(message);
   }
 

@@ -47,7 +47,7 @@ const startFaults: Record<string, readonly [ending: Ending, words?: string]> = {
   EFBIG: ['disk', 'this process may not create files that large (ulimit -f). Raise that limit.'],
   EIO: [
     'disk',
-    'the disk is failing. If all other nodes are up and dtp status shows 0 in their "doubtful" column, ' +
+    'the disk is failing. If all other nodes are up and dtp status shows 0 in their "out of sync" column, ' +
       'start this node on another disk: it gets its data from them.',
   ],
   'corrupt-journal': ['disk'],

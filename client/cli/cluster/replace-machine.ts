@@ -5,7 +5,7 @@ import type { Database, NodeStatus } from '../../index.ts';
 import { shapeOf } from '../../wire/placement/full-view.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { processId, withPortRaised } from '../local/process-names.ts';
-import { withSchemeOf } from '../output/change-text.ts';
+import { withSchemeOf } from '../../wire/transport/scheme.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { ChangeRun, type ChangeOptions } from './change-run.ts';
 

@@ -22,7 +22,8 @@ import {
 import { groupsIn, whyRemoved } from '../../wire/placement/full-view.ts';
 import { checkChange } from '../cluster/change-checks.ts';
 import { untilComplete } from '../connection.ts';
-import { describePlan, planAsJson, withSchemeOf } from '../output/change-text.ts';
+import { describePlan, planAsJson } from '../output/change-text.ts';
+import { withSchemeOf } from '../../wire/transport/scheme.ts';
 import { InputError } from '../exit-codes.ts';
 import { followChange } from '../cluster/follow-change.ts';
 import { shellCode, spawnNode, type NodeOptions } from './node-process.ts';

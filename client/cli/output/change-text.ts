@@ -1,7 +1,7 @@
 /** Formats the plan and the progress of a membership change. */
 import type { ChangePlan, NodeStatus } from '../../index.ts';
 import { shapeOf, type Shape } from '../../wire/placement/full-view.ts';
-import { isTlsUrl } from '../../wire/transport/scheme.ts';
+import { withSchemeOf } from '../../wire/transport/scheme.ts';
 import { size, table, wrap, type Look } from './terminal.ts';
 
 /** `nodes` is the nodes' status, from which the data size is estimated. */
@@ -43,11 +43,6 @@ export function describePlan(plan: ChangePlan, nodes: readonly NodeStatus[], loo
     '',
     `${partitions} of ${view.partitions} partitions move; ${copied}.`,
   ];
-}
-
-/** Views store every address with `ws://`. Text shows the scheme with which the nodes are reached. */
-export function withSchemeOf(nodes: readonly Pick<NodeStatus, 'url'>[], text: string): string {
-  return nodes.some(({ url }) => isTlsUrl(url)) ? text.replaceAll('ws://', 'wss://') : text;
 }
 
 /** The plan as JSON. `bytes` are estimates, or null if unknown. */

@@ -2,7 +2,7 @@
 import type { Router } from '../../connection/routing.ts';
 import { inspect } from '../../inspect.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
-import { isBuilt, isEmptySpace } from '../../ranges/index-state.ts';
+import { contentOfSpace, isBuilt } from '../../ranges/index-state.ts';
 import { noteUse } from '../../ranges/index-warnings.ts';
 import { present } from '../../ranges/instant.ts';
 import { routerOf } from '../../router-of.ts';
@@ -11,6 +11,10 @@ import type { Handle } from '../handle.ts';
 
 /** By handle: the spaces that were checked before their first write. */
 const checkedSpaces = new WeakMap<Router, WeakMap<SpaceDefinition, Promise<void>>>();
+
+const lackOfRights = (name: string): string =>
+  `The indexes of space ${name} are not built, and this user may not check whether the space is empty. ` +
+  `Lookups fail until a user with rights on both [${name}] and [[${name}]] calls db.reindex(space).`;
 
 /** The indexes of an empty space are complete, so a new application needs no `reindex`. */
 export function markIfEmpty(db: Handle<unknown>, space: SpaceDefinition): Promise<void> {
@@ -21,7 +25,10 @@ export function markIfEmpty(db: Handle<unknown>, space: SpaceDefinition): Promis
     const indexes = space.indexes.filter((index) => !index.isOfTable);
     const built = await Promise.all(indexes.map((index) => isBuilt(router, index, present, {})));
     const missing = indexes.filter((_, i) => built[i] === false);
-    if (missing.length === 0 || !(await isEmptySpace(router, space.name, present, {}))) return;
+    if (missing.length === 0) return;
+    const content = await contentOfSpace(router, space.name, present, {});
+    if (content === 'forbidden') router.environment.warn?.(lackOfRights(inspect(space.name)));
+    if (content !== 'empty') return;
     await Promise.all(missing.map(({ stateKey, isUnique }) => db.set(stateKey, isUnique)));
   };
   let check = checked.get(space);

@@ -14,3 +14,8 @@ export function viewOver(view: View, { isTls }: { readonly isTls: boolean }): Vi
     ? { ...view, members: view.members.map((member) => ({ ...member, url: withScheme(member.url, true) })) }
     : view;
 }
+
+/** Views store every address with `ws://`. Text shows the scheme with which the nodes are reached. */
+export function withSchemeOf(nodes: readonly { readonly url: string }[], text: string): string {
+  return nodes.some(({ url }) => isTlsUrl(url)) ? text.replaceAll('ws://', 'wss://') : text;
+}

@@ -31,3 +31,7 @@ it('names similar commands in the help and after a usage error, but not in JSON'
   expect((await run('verify', 'backups/monday')).text).toContain('dtp backup --verify');
   expect((await run('verify', 'backups/monday', '--json')).text).not.toContain('See also');
 });
+
+it.each(['delete', 'workflow list'])('points to the help of dtp %s after an unknown flag', async (name) => {
+  expect((await run(...name.split(' '), '--unknown')).text).toContain(`(dtp ${name} --help lists its flags)`);
+});

@@ -206,3 +206,17 @@ it('the result of an operation prints its value', async () => {
     expect(inspect({ result })).toMatch(/value: 5,/);
   });
 });
+
+it('warns once if a missing permission keeps the first write from building the indexes', async () => {
+  const prefixes = [['user'], featurePrefix('index', 'user')];
+  await run(
+    async ({ cluster }) => {
+      const db = await cluster.connect({ user: 'app' });
+      const warnings = warningsOf(db);
+      for (const id of [1, 2]) await db.set(user(id), { age: id });
+      expect(warnings).toEqual([expect.stringContaining("rights on both ['user'] and [['user']]")]);
+      await expect(db.count(user.by.age.equals(1))).rejects.toThrow('db.reindex(space) builds it');
+    },
+    { roles: { app: { read: prefixes, write: prefixes } }, users: { app: ['app'] } },
+  );
+});

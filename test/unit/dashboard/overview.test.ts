@@ -46,7 +46,7 @@ describe('attention', () => {
     [{ n3: { doubtful: { partitions: 1 } } }, [/^warning: n3 is resyncing. Reads and writes continue/]],
     [
       { n2: down, n3: { doubtful: { partitions: 1 } } },
-      [/n2 is down. Calls fail in up to 2 of 4/, /^critical: n3 is resyncing/],
+      [/n2 is down. Calls can fail in 2 of 4/, /^critical: n3 is resyncing/],
     ],
     [{ n2: { reachable: false, reason: 'no answer' } }, [/^warning: There is no answer from n2/]],
     [{ n1: { peers: [{ id: 'n2', up: false }] } }, [/^warning: Running nodes are not connected/]],

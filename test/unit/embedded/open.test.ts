@@ -256,3 +256,10 @@ describe('open changes nothing, and explains', () => {
     expect((await failureOf(open(directory))).details.advice).toMatch(/^Run as that user, .* sudo -u '#\d+'\.$/);
   });
 });
+
+it('advises to unset the token of a cluster when a directory refuses it', async () => {
+  vi.stubEnv('DTP_TOKEN', `dtp_other_${'a'.repeat(64)}`);
+  onTestFinished(() => vi.unstubAllEnvs());
+  const error = await failureOf(open(newPath(), patient));
+  expect(error).toMatchObject({ code: 'login-failed', advice: expect.stringContaining('unset DTP_TOKEN') });
+});

@@ -147,7 +147,9 @@ export class Consumer {
   #warn(error: unknown, jobId?: string): void {
     if (this.router.nowMs() - this.#warnedAtMs < warningIntervalMs) return;
     this.#warnedAtMs = this.router.nowMs();
-    const subject = jobId === undefined ? `Queue ${this.keys.name}` : `Job ${jobId} of ${this.keys.name} failed`;
+    const { feature, name } = this.keys;
+    const failed = feature === 'queue' ? `Job ${jobId} of ${name}` : `An attempt of ${jobId} in ${feature} ${name}`;
+    const subject = jobId === undefined ? `Queue ${name}` : `${failed} failed`;
     this.router.environment.warn?.(`${subject}: ${errorText(error)} (pass onError to receive all errors)`);
   }
 }
