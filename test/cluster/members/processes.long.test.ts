@@ -60,7 +60,7 @@ it('an evacuated member holds back neither a bulk load nor the feature level, an
 
   await old.start();
   await eventually('n4 is told to upgrade', () => old.tail().includes('Install the version that the other nodes run'));
-  expect((await cluster.dtp('status')).stdout).toMatch(/n4 runs 0\.5\.0/);
+  expect((await cluster.dtp('status')).stdout).toContain('n4 runs 0.4.0 and must be upgraded for feature level 5');
   await old.stop();
   old.spawn = spawnPresent;
   await old.start();
