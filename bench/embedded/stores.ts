@@ -37,7 +37,9 @@ export const stores: Readonly<Record<StoreName, (directory: string) => Promise<S
 
 /** Its calls are synchronous, so concurrent callers take turns, and each write is its own transaction. */
 function openSqlite(directory: string): Session {
-  const db = new (requireLibrary('better-sqlite3') as new (file: string) => Sqlite)(path.join(directory, 'data.sqlite'));
+  const db = new (requireLibrary('better-sqlite3') as new (file: string) => Sqlite)(
+    path.join(directory, 'data.sqlite'),
+  );
   db.exec('pragma journal_mode = wal; pragma synchronous = full');
   db.exec('create table if not exists rows (key text primary key, value blob) without rowid');
   const select = db.prepare('select value from rows where key = ?').pluck();

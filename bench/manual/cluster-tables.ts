@@ -131,7 +131,7 @@ export const orderEntry: Table<OrderEntryReport> = {
       name: 'order-entry',
       command: 'order-entry --rounds 4 --seconds 4 --warm-up 30 --steady-seconds 12',
       trial: '--rounds 1 --seconds 2 --warm-up 0 --steady-seconds 1 --items 200 --warehouses 1 --callers 4',
-      seconds: 310,
+      seconds: 330,
     },
   ],
   text: ([report]) =>

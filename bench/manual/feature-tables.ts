@@ -101,8 +101,8 @@ export const encryption: Table<{ results: string[][] }> = {
   sections: [
     {
       name: 'encryption',
-      command: 'encryption --row put get list-family --keys 10000 --calls 8000 --rounds 3 --steady-seconds 6',
-      trial: '--keys 3000 --calls 400 --rounds 1 --steady-seconds 1',
+      command: 'encryption --row put get list-family --keys 10000 --rounds 3 --steady-seconds 6',
+      trial: '--keys 3000 --calls 4000 --rounds 1 --steady-seconds 1',
       seconds: 60,
     },
   ],

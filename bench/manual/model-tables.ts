@@ -27,9 +27,9 @@ export const scale: Table<{ model: ModelFigures[] }> = {
   name: 'scale',
   isSimulated: true,
   sections: [
-    modelled('keys', ['get', 'put', 'family-list', 'list'], 60),
-    modelled('transactions', ['transfer', 'job'], 70),
-    modelled('order-entry', ['tuned-order-entry'], 120),
+    modelled('keys', ['get', 'put', 'family-list', 'list'], 50),
+    modelled('transactions', ['transfer', 'job'], 50),
+    modelled('order-entry', ['tuned-order-entry'], 90),
   ],
   text: (reports) => {
     const all = reports.flatMap(({ model }) => model);

@@ -68,10 +68,10 @@ export const simulatedOverload: Table<Report> = {
   name: 'overload',
   isSimulated: true,
   sections: [
-    simulated('puts', '--nodes 3 --workload put --percent 50,200,1000', 90),
-    simulated('slow-disks', '--nodes 3 --workload put --resource disk --disk-rate 100 --percent 1000', 15),
-    simulated('seven-disks', '--nodes 7 --workload put --resource disk --percent 1000', 50),
-    simulated('seven-links', '--nodes 7 --workload list --resource link --percent 1000', 15),
+    simulated('puts', '--nodes 3 --workload put --percent 50,200,1000', 40),
+    simulated('slow-disks', '--nodes 3 --workload put --resource disk --disk-rate 100 --percent 1000', 10),
+    simulated('seven-disks', '--nodes 7 --workload put --resource disk --percent 1000', 30),
+    simulated('seven-links', '--nodes 7 --workload list --resource link --percent 1000', 10),
   ],
   text: (reports) => {
     const rows = reports.flatMap(({ settings: { diskRate, timeout }, curves }) =>
