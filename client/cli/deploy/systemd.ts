@@ -58,10 +58,7 @@ export const systemd: Target = {
           name: `dtp-${cluster}@.service`,
           content: unit(cluster, installed.dataDirectory, keyPathsOf(deployment), deployment.config),
         },
-        {
-          name: 'install.sh',
-          content: installScript(cluster, ids, installed.dataDirectory) + (hasGateway ? gatewayScript(cluster) : ''),
-        },
+        { name: 'install.sh', content: installScript(deployment, ids, installed.dataDirectory) },
         { name: clusterFileName, content: installed.text },
         ...(installed.copiesTls ? ids.flatMap((id, at) => certificatesOf(deployment, id).slice(at === 0 ? 0 : 1)) : []),
         ...keys,
@@ -148,7 +145,7 @@ function unit(
   return `# Written by dtp init --for systemd. Put your own changes into a drop-in: systemctl edit dtp-${cluster}@
 [Unit]
 Description=dtp-cluster node %i of ${cluster}
-Wants=network-online.target time-sync.target
+Wants=network-online.target
 After=network-online.target time-sync.target
 RequiresMountsFor=${[data, ...new Set(keyPaths.map(quoted))].join(' ')}
 # At boot, the node's address, its host name or its key service may take minutes to become available.
@@ -159,16 +156,21 @@ Type=exec
 User=dtp
 Group=dtp
 WorkingDirectory=${configFolder(cluster)}
-# May set NODE_ARGUMENTS, such as --join for a new member.
+# May set variables for the node, and NODE_ARGUMENTS such as --listen.
 EnvironmentFile=-${configFolder(cluster)}/%i.env
-ExecStart=/usr/bin/env node ${program} node --id %i --json $NODE_ARGUMENTS
+# Written by install.sh --join.
+EnvironmentFile=-${configFolder(cluster)}/%i.join
+ExecStart=/usr/bin/env node ${program} node --id %i --json $NODE_ARGUMENTS $JOIN_ARGUMENTS
 SyslogIdentifier=dtp-${cluster}-%i
-Restart=on-failure
+# A node exits with 0 after SIGTERM or SIGHUP, even if the signal did not come from systemctl stop.
+Restart=always
 RestartSec=2
 # These need an operator: an invalid setting, a violated invariant, ${mayRefill ? 'foreign' : 'foreign or damaged'} data.
 RestartPreventExitStatus=${[usage, configuration, fatal, directory, ...ofDamage].join(' ')}
 # The command passes SIGTERM on to the node, which hands over its work.
 KillMode=mixed
+# The exit code of a node that is stopped while it starts.
+SuccessExitStatus=143
 TimeoutStopSec=30
 LimitNOFILE=65536
 # A core dump would hold keys and values in plain text.
@@ -185,7 +187,11 @@ WantedBy=multi-user.target
 `;
 }
 
-function installScript(cluster: string, ids: readonly string[], dataDirectory: string): string {
+function installScript(deployment: Deployment, ids: readonly string[], dataDirectory: string): string {
+  const { cluster } = deployment.config.view;
+  const units = ids.map((id) => `dtp-${cluster}@${id}`);
+  const hasGateway = deployment.options.gateway === true;
+  const guard = masterKeyGuard(keyFilesOf(deployment));
   return `#!/bin/sh
 # Written by dtp init --for systemd. Installs and starts ${ids.join(' and ')} of cluster ${cluster}; run it as root.
 # Run it again to install renewed certificates or a changed configuration. It does not restart running nodes.
@@ -204,7 +210,7 @@ if [ ! -f "$DESTDIR${program}" ]; then
   echo "Install the package first: npm install --prefix /opt/dtp <archive or git URL of dtp-cluster>" >&2
   exit 1
 fi
-id dtp >/dev/null 2>&1 || useradd --system --user-group --no-create-home --shell /usr/sbin/nologin dtp
+${guard}id dtp >/dev/null 2>&1 || useradd --system --user-group --no-create-home --shell /usr/sbin/nologin dtp
 
 install -d -m 755 "$config" "$config/certs" "$DESTDIR/etc/systemd/system"
 install -m 644 ${clusterFileName} "$config"
@@ -214,20 +220,78 @@ for file in certs/*; do
   chown root:dtp "$config/$file"
 done
 [ -d "$data" ] || install -d -m 700 "$data"
-chown dtp:dtp "$data"
+chown dtp "$data"
 for id in ${ids.join(' ')}; do
-  if [ -d "$data/$id" ]; then
-    chown -R dtp:dtp "$data/$id"
-  elif [ $# -eq 2 ]; then
-    echo "NODE_ARGUMENTS=--join $2" >"$config/$id.env"
+  # A running node owns its files already, and may delete one before chown reaches it.
+  if [ -d "$data/$id" ] && ! systemctl is-active --quiet "dtp-${cluster}@$id"; then
+    chown -R dtp "$data/$id"
+  fi
+  [ $# -eq 2 ] || continue
+  if [ -f "$data/$id/data/data.mdb" ]; then
+    echo "$id has data, so it does not join. If it has never been a member, stop it, move $data/$id away and try again."
+  else
+    echo "JOIN_ARGUMENTS=--join $2" >"$config/$id.join"
   fi
 done
 
 install -m 644 dtp-${cluster}@.service "$DESTDIR/etc/systemd/system"
 systemctl daemon-reload
-systemctl enable --now ${ids.map((id) => `dtp-${cluster}@${id}`).join(' ')}
+systemctl enable --now ${units.join(' ')}
+${hasGateway ? gatewayScript(cluster) : ''}
+# After a power failure, the nodes need the package, the keys and the units as well as their data.
+[ -n "$DESTDIR" ] || sync
+${startReport([...units, ...(hasGateway ? [`dtp-${cluster}-gateway`] : [])])}`;
+}
+
+/** A folder that was generated anew has another key under the same name. A rotation may rename the installed key. */
+function masterKeyGuard(names: readonly string[]): string {
+  if (names.length === 0) return '';
+  const words = names.map(shellWord).join(' ');
+  return `for key in ${words}; do
+  [ -f "$config/$key" ] || continue
+  for new in ${words}; do
+    if [ "$(sha256sum <"$new")" = "$(sha256sum <"$config/$key")" ]; then continue 2; fi
+  done
+  echo "Nothing was installed, because that would overwrite the master key $config/$key with another one." >&2
+  echo "Use the folder of the installed cluster. If no data or backup needs that key, move it away." >&2
+  exit 1
+done
 `;
 }
+
+const startReport = (units: readonly string[]): string => `
+# systemctl reports success as soon as a process exists, so wait until each service listens or exits.
+code=0
+waited=0
+for unit in ${units.join(' ')}; do
+  run=$(systemctl show --value --property InvocationID "$unit")
+  while :; do
+    state=$(systemctl show --value --property SubState "$unit")
+    [ "$(systemctl show --value --property InvocationID "$unit")" = "$run" ] || state=failed
+    case $state in
+      running) ;;
+      failed* | dead* | auto-restart* | stop* | final*)
+        echo "$unit did not start. Its log ends with:" >&2
+        journalctl --unit "$unit" --lines 20 --output cat --no-pager >&2
+        code=1
+        break ;;
+      # systemd is not running, as in the build of an image.
+      *) break ;;
+    esac
+    if journalctl --output cat "_SYSTEMD_INVOCATION_ID=$run" | grep -Eq '"msg":"(ready|listening)"'; then
+      echo "$unit is running."
+      break
+    fi
+    if [ $waited -ge 30 ]; then
+      echo "$unit has a process, but has not logged that it is ready. See: journalctl -u $unit"
+      break
+    fi
+    waited=$((waited + 1))
+    sleep 1
+  done
+done
+exit $code
+`;
 
 function filesOfGateway(deployment: Deployment, host: string): GeneratedFile[] {
   const { cluster } = deployment.config.view;
@@ -247,7 +311,7 @@ WorkingDirectory=${configFolder(cluster)}/gateway
 EnvironmentFile=-${configFolder(cluster)}/gateway/gateway.env
 ExecStart=/usr/bin/env node ${program} ${gatewayCommand(deployment, host).join(' ')} $GATEWAY_ARGUMENTS
 SyslogIdentifier=dtp-${cluster}-gateway
-Restart=on-failure
+Restart=always
 RestartSec=2
 TimeoutStopSec=30
 LimitNOFILE=65536

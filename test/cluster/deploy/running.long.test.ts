@@ -39,8 +39,11 @@ function install(project: Project, host: string, ...words: string[]) {
   return ids.map((id) => {
     const unit = moved('etc/systemd/system/dtp-shop@.service').replaceAll('%i', id);
     const setting = (name: string): string => new RegExp(`^${name}=-?(.*)`, 'm').exec(unit)?.[1] ?? '';
-    const variables = words.length === 0 ? '' : project.read(path.relative(project.folder, setting('EnvironmentFile')));
-    const command = setting('ExecStart').replace('$NODE_ARGUMENTS', variables.replace('NODE_ARGUMENTS=', ''));
+    const variables = words.length === 0 ? '' : project.read(`hosts/${host}/etc/dtp/shop/${id}.join`);
+    const command = setting('ExecStart').replace(
+      '$NODE_ARGUMENTS $JOIN_ARGUMENTS',
+      variables.replace('JOIN_ARGUMENTS=', ''),
+    );
     return () => start(command.trim().split(' '), setting('WorkingDirectory'));
   });
 }
