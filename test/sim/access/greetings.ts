@@ -1,12 +1,13 @@
 /** Handshakes that must be rejected, and the information that a rejection reveals. */
 import type { Login } from '../../../client/wire/auth/login.ts';
 import { Tag, type Hello } from '../../../client/wire/messages/messages.ts';
+import { presentRelease } from '../../../client/wire/release.ts';
 import { Stage, type Comer } from './stage.ts';
 
 /**
  * The handshake of a node that has lost its disk: the most consequential claim that an unauthenticated peer can make.
  */
-const helloOfN2: Hello = [Tag.hello, 2, 'simulated', 'n2', 'another disk', 9, 9, 1, 0, 'n3', 2];
+const helloOfN2: Hello = [Tag.hello, 2, 'simulated', 'n2', 'another disk', 9, 9, 1, 0, 'n3', presentRelease.level];
 
 const impostors: [what: string, comer: Comer, codes: string[]][] = [
   ['a user as a node', { certificate: { name: 'n2' }, hello: helloOfN2 }, ['wrong-node']],

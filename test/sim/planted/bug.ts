@@ -12,6 +12,7 @@ import ts from 'typescript';
 import type { Mixture } from '../../../node/testing/plan/releases.ts';
 import type { Trial } from './hunt-run.ts';
 import { findPlaces, holesIn, parse, type Names, type Place } from './pattern.ts';
+import type { Scenario } from './scenarios.ts';
 
 export interface Patch {
   /** From the root of the project. */
@@ -36,6 +37,10 @@ export interface PlantedBug {
   readonly workload?: string;
   /** Where it harms no history, it is looked for by this trial (hunt-run.ts) instead of in drawn runs. */
   readonly trial?: Trial;
+  /** Words from the name of the trial's script that catches it. */
+  readonly script?: string;
+  /** The search tries this plan before random ones. */
+  readonly scenario?: Scenario;
   /** It shows only while the cluster heals or in the final comparison of disks, so its runs are not cut short. */
   readonly needsHealing?: boolean;
   /** What it does wrong, in a sentence. */

@@ -25,7 +25,7 @@ let before = 0;
 
 async function make({ bug, run, isUnlimited }: Order): Promise<void> {
   Object.assign(globalThis, { plantedBug: bug });
-  const [first] = await failuresOf(run, isUnlimited === true ? {} : { stepsMax });
+  const [first] = await failuresOf(run, isUnlimited === true ? {} : { stepsMax }).catch((error) => [`exception: ${String(error)}`]);
   const { user, system } = process.cpuUsage();
   const result: Result = { symptom: first?.slice(0, 600) ?? null, seconds: (user + system - before) / 1e6 };
   before = user + system;

@@ -70,6 +70,8 @@ export async function tryEncryption(seed: number): Promise<string[]> {
   };
 
   await write(100);
+  // A checkpoint turns the filled segments into spare files, which keep their blocks.
+  if (seed % 2 === 0) await world.runFor(3 * shape.store.checkpointIntervalMs);
   if (!holdsSecret(diskOf('n2'))) failures.push('blind-search: no known value is found on a disk in plain text');
   cluster.crash('n2', 10);
   // The conversion is interrupted somewhere before its journal is gone.

@@ -22,6 +22,7 @@ import { tryHeldKeys } from './held-keys.ts';
 import { tryJointBank, tryJointRestore } from './joint-bank.ts';
 import { tryJointSteps } from './joint-steps.ts';
 import { tryLaggingSealer, tryLateSealer, tryUninformedCoordinator } from './ledger-races.ts';
+import { scenarioPlan, type Scenario } from './scenarios.ts';
 import { trySelfHealing } from './self-healing.ts';
 
 const trials = {
@@ -54,6 +55,10 @@ export type Trial = keyof typeof trials;
 
 export interface HuntRun {
   readonly trial?: Trial | undefined;
+  /** Limits the trial `selfHealing` to the scripts with these words in their names. */
+  readonly script?: string | undefined;
+  /** Takes the place of a random plan. */
+  readonly scenario?: Scenario | undefined;
   /** The seed that generates the plan. */
   readonly seed: number;
   /** The same cluster, clients and faults, with other message delays and client choices. */
@@ -69,7 +74,9 @@ export interface HuntRun {
 /** Idle ticks are a quarter of the cost of a run. */
 const tickIntervalMs = 30;
 
-export function planOf({ seed, variant, releases = 'present', workload, faults, nodes, brief }: HuntRun): Plan {
+export function planOf(run: HuntRun): Plan {
+  const { scenario, seed, variant, releases = 'present', workload, faults, nodes, brief } = run;
+  if (scenario !== undefined) return scenarioPlan(scenario, seed, workload);
   const drawn = drawPlan({ seed, releases, workload, faults, nodes, audit: false, encrypted: false });
   const shape = { ...drawn.shape, timing: { ...drawn.shape.timing, tickIntervalMs } };
   const needsReaders = brief !== true || Object.hasOwn(rangeWorkloads, drawn.workload);
@@ -82,6 +89,7 @@ export function planOf({ seed, variant, releases = 'present', workload, faults, 
 
 /** Returns the run's failures; empty if it passed. */
 export async function failuresOf(run: HuntRun, watching: Watching = {}): Promise<readonly string[]> {
+  if (run.trial === 'selfHealing') return trySelfHealing(run.seed, run.script);
   if (run.trial !== undefined) return trials[run.trial](run.seed);
   return (await runPlan(planOf(run), { ...watching, brief: run.brief === true })).failures;
 }

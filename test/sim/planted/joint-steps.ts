@@ -25,6 +25,17 @@ function withBranches(real: Sql, change: Change): Sql {
   };
 }
 
+function beforeFinish(participant: Sql, action: () => Promise<unknown>): Sql {
+  const begin = participant.begin.bind(participant);
+  participant.begin = async (name, context) => {
+    const branch = await begin(name, context);
+    const finish = branch.finish?.bind(branch);
+    branch.finish = (decision) => action().then(() => finish?.(decision));
+    return branch;
+  };
+  return participant;
+}
+
 const forgetful = (real: Sql): Sql => withBranches(real, (branch) => ({ finish: branch.finish?.bind(branch) }));
 
 /** Each sets up its fault and returns the participant that the client joins. */
@@ -69,6 +80,10 @@ function momentsOf({ db, cluster, sleep }: Simulation): Record<string, (client: 
         },
         finish: async (decision) => branch.finish?.(decision),
       })),
+    'recovery asks a deciding database just before its commit': (client) =>
+      beforeFinish(billing.participant(client, { prepare: false }), () =>
+        Promise.race([db.participants.recover(billing.participant(db, { prepare: false })), sleep(50)]),
+      ),
   };
 }
 

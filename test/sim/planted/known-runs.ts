@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { faults as allFaults } from '../../../node/testing/faults/registry.ts';
 import { workloads } from '../workloads/registry.ts';
 import type { HuntRun } from './hunt-run.ts';
+import { isScenario } from './scenarios.ts';
 
 export interface KnownRun {
   /** Whether the run caught the bug at the last refresh. */
@@ -24,13 +25,15 @@ export const project = ((): string => {
 
 const file = path.join(project, 'test/sim/planted/seeds.json');
 
-/** By the name of the bug. Leaves out entries that name a workload or fault which no longer exists. */
+/** By the name of the bug. Leaves out entries that name a scenario, workload or fault which no longer exists. */
 export function readKnownRuns(): Map<string, KnownRun> {
   const entries = Object.entries(
     existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Record<string, KnownRun>) : {},
   );
-  const exists = ({ workload, faults = [] }: HuntRun): boolean =>
-    (workload === undefined || Object.hasOwn(workloads, workload)) && faults.every((fault) => allFaults.has(fault));
+  const exists = ({ scenario, workload, faults = [] }: HuntRun): boolean =>
+    (scenario === undefined || isScenario(scenario)) &&
+    (workload === undefined || Object.hasOwn(workloads, workload)) &&
+    faults.every((fault) => allFaults.has(fault));
   return new Map(entries.filter(([, { run }]) => exists(run)));
 }
 
@@ -41,8 +44,19 @@ export function writeKnownRuns(known: ReadonlyMap<string, KnownRun>): void {
   renameSync(`${file}.tmp`, file);
 }
 
-export const keyOf = ({ trial, seed, variant, releases, workload, faults, nodes, brief }: HuntRun): string =>
-  JSON.stringify([trial, seed, variant, releases, workload, faults, nodes, brief]);
+export const keyOf = ({
+  trial,
+  script,
+  scenario,
+  seed,
+  variant,
+  releases,
+  workload,
+  faults,
+  nodes,
+  brief,
+}: HuntRun): string =>
+  JSON.stringify([trial, script, scenario, seed, variant, releases, workload, faults, nodes, brief]);
 
 /** The distinct runs that caught these bugs, those that caught the most first. */
 export function bestRuns(known: Iterable<KnownRun>): { run: HuntRun; bugs: number }[] {

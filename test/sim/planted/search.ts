@@ -40,12 +40,15 @@ export interface Listener {
   failsWithoutBug(run: HuntRun, symptom: string): void;
 }
 
+/** Also the limit for a trial. */
+const seedsPerScenario = 20;
+
 /**
- * Alternates between runs that caught related bugs, variants of the cached run, and new plans. Returns null when the
- * bug's attempts are used up.
+ * After the bug's scenario, alternates between runs that caught related bugs, variants of the cached run, and new plans.
+ * Returns null when the bug's attempts are used up.
  */
 function nextRun({ bug, tried }: Hunt, search: Search, known: ReadonlyMap<string, KnownRun>): HuntRun | null {
-  const { trial, releases, workload, needsHealing = false } = bug;
+  const { trial, script, scenario, releases, workload, needsHealing = false } = bug;
   const faults = search.faults ?? bug.faults;
   const entry = search.usesCache ? known.get(bug.name) : undefined;
   if (entry?.caught === true && tried.size === 0) return entry.run;
@@ -53,7 +56,18 @@ function nextRun({ bug, tried }: Hunt, search: Search, known: ReadonlyMap<string
   const attempt = [...tried].filter((key) => cached === undefined || key !== keyOf(cached)).length;
   if (attempt >= search.seeds) return null;
   const number = search.from + attempt;
-  if (trial !== undefined) return tried.size > 3 ? null : { trial, seed: number };
+  if (trial !== undefined) return attempt >= seedsPerScenario ? null : { trial, script, seed: number };
+  if (scenario !== undefined && search.faults === undefined) {
+    const brief = needsHealing ? undefined : true;
+    const runs = Array.from({ length: seedsPerScenario }, (_, i) => ({
+      scenario,
+      seed: search.from + i,
+      workload,
+      brief,
+    }));
+    const untried = runs.find((run) => !tried.has(keyOf(run)));
+    if (untried !== undefined) return untried;
+  }
   if (search.usesCache && attempt % 2 === 0) {
     const related = catalogue.filter(
       (other) => other.trial === undefined && other.releases === releases && isRelated(other, bug),
@@ -64,7 +78,7 @@ function nextRun({ bug, tried }: Hunt, search: Search, known: ReadonlyMap<string
     );
     if (shared !== undefined) return shared.run;
   }
-  if (cached !== undefined && attempt % 6 === 5) return { ...cached, variant: number };
+  if (cached !== undefined && cached.scenario === undefined && attempt % 6 === 5) return { ...cached, variant: number };
   for (let seed = search.from; ; seed++) {
     // Brief runs have no readers of ranges and no healing, and a bug may need either without being marked.
     const run = smallRun({

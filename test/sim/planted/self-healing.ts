@@ -277,4 +277,9 @@ export const selfHealingScripts = {
   ),
 } satisfies Record<string, Script>;
 
-export const trySelfHealing = (seed: number): Promise<string[]> => tryScripts(seed, Object.values(selfHealingScripts));
+/** Runs the scripts whose names contain `words`. */
+export function trySelfHealing(seed: number, words = ''): Promise<string[]> {
+  const scripts = Object.entries(selfHealingScripts).flatMap(([name, each]) => (name.includes(words) ? [each] : []));
+  assert(scripts.length > 0, `no script has "${words}" in its name`);
+  return tryScripts(seed, scripts);
+}

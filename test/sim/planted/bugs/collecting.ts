@@ -9,6 +9,7 @@ const tombstones = 'node/store/tombstones.ts';
 export const collectingBugs: readonly PlantedBug[] = [
   {
     name: 'collected-without-all',
+    scenario: 'unevenCollection',
     workload: 'tokens',
     faults: needs.contention,
     wrong: 'Tombstones go although a replica of the partition has not answered, or has answered otherwise.',

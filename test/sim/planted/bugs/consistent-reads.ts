@@ -23,7 +23,7 @@ const ordering = (name: string, wrong: string, patch: Patch): PlantedBug => ({
 });
 
 export const consistentReadBugs: readonly PlantedBug[] = [
-  ordering('keys-read-at-present', 'A replica returns the current values of the keys.', {
+  scripted('keys-read-at-present', 'A replica returns the current values of the keys.', {
     ...keysAt,
     find: '$history.entryAt($key, $at, $head)',
     replace: '$head',
@@ -124,7 +124,7 @@ export const consistentReadBugs: readonly PlantedBug[] = [
     find: 'this.snapshot?.close();',
     replace: '',
   }),
-  ordering('snapshot-reads-not-validated', 'A writer on a snapshot commits without its reads.', {
+  scripted('snapshot-reads-not-validated', 'A writer on a snapshot commits without its reads.', {
     module: run,
     find: 'this.$footprint.order($what)',
     where: ["this.$isOn = flagOf('snapshot', $given);"],

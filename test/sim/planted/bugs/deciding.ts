@@ -49,6 +49,7 @@ export const decidingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'slow-commit-without-acceptors',
+    scenario: 'rivalProposals',
     faults: needs.recovery,
     wrong: 'The client is told that the transaction is committed when that is proposed, not when the acceptors have it.',
     patches: [{
@@ -66,6 +67,7 @@ export const decidingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'recovery-takes-oldest-accepted',
+    scenario: 'rivalProposals',
     faults: needs.recovery,
     wrong: 'Of several accepted values recovery takes that of the lowest ballot.',
     patches: [{

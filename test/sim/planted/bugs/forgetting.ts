@@ -42,6 +42,7 @@ export const forgettingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'reborn-says-aborted',
+    scenario: 'twoLostDisks',
     faults: needs.lostDisks,
     wrong: 'A node that was reborn takes for aborted what it has no outcome of, though it has lost all of them.',
     patches: [{ module: ledger, find: '$outcome === ABORT && this.$isForeign($id) ? UNDECIDED : $outcome', replace: '$outcome' }],

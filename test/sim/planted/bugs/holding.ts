@@ -3,12 +3,12 @@ import type { Patch, PlantedBug } from '../bug.ts';
 
 const branch = 'client/layers/join/deciding-branch.ts';
 const votes = 'node/commit/replica/hold-votes.ts';
-const bug = (name: string, trial: 'heldKeys' | 'decidingBank', wrong: string, patch: Patch): PlantedBug => ({
-  name,
-  trial,
-  wrong,
-  patches: [patch],
-});
+const bug = (
+  name: string,
+  trial: 'heldKeys' | 'decidingBank' | 'jointSteps',
+  wrong: string,
+  patch: Patch,
+): PlantedBug => ({ name, trial, wrong, patches: [patch] });
 
 export const holdingBugs: readonly PlantedBug[] = [
   bug('hold-lost-in-restart', 'heldKeys', 'A replica does not read the holds that are in its table.', {
@@ -36,7 +36,7 @@ export const holdingBugs: readonly PlantedBug[] = [
     find: "$failure === null ? 'commit' : await this.$ask($begun)",
     replace: "$failure === null ? 'commit' : await this.$ask($begun).catch(() => 'rollback' as const)",
   }),
-  bug('marker-read-without-waiting', 'decidingBank', 'Recovery takes a branch that is still running for rolled back.', {
+  bug('marker-read-without-waiting', 'jointSteps', 'Recovery takes a branch that is still running for rolled back.', {
     module: 'client/participants/sql-participant.ts',
     find: '$connection.hasCommitted($branch, $origin)',
     replace: '$connection.hasMarker($branch)',

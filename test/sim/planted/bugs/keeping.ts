@@ -17,6 +17,7 @@ export const keepingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'healed-version-no-change',
+    scenario: 'repairBeforeDecision',
     workload: 'watches',
     faults: ['cut-at-message', 'crash'],
     wrong: 'A replica records no change for a commit whose version it already received through repair.',
@@ -102,6 +103,7 @@ export const keepingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'past-trusted-after-loss',
+    scenario: 'twoLostDisks',
     workload: 'watches',
     faults: ['lost-disk'],
     wrong: 'A replica that has lost its data skips the history transfer but still answers historical reads.',

@@ -78,6 +78,7 @@ export const listingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'newest-by-askers-clock',
+    scenario: 'laggingReplica',
     workload: 'watches',
     faults: [],
     wrong: 'The timestamp that the requester proposes is used as the current one.',
@@ -121,6 +122,7 @@ export const listingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'span-skipped-in-the-past',
+    scenario: 'shortSpans',
     workload: 'watches',
     faults: [],
     wrong: 'A read skips keys that were deleted after its timestamp.',
@@ -223,6 +225,7 @@ export const listingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'watch-skips-rest-of-version',
+    scenario: 'shortPages',
     workload: 'watches',
     faults: [],
     wrong: 'A page that ends inside a version is treated as containing the whole version.',

@@ -14,6 +14,7 @@ export const localReadBugs: readonly PlantedBug[] = [
   },
   {
     name: 'age-from-end-of-scan',
+    scenario: 'lateAnswers',
     ...cutOff,
     wrong: 'The age of a scan counts from its answer instead of its request.',
     patches: [

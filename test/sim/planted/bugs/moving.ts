@@ -139,6 +139,7 @@ export const movingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'no-gate-after-change',
+    scenario: 'lossAfterChange',
     faults: ['membership', 'lost-at-move', 'lost-disk', 'partition'],
     wrong:
       'After a membership change, replicas vote for coordinators that still rely on a node which has lost ' +
@@ -154,6 +155,7 @@ export const movingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'foreign-disk-taken-for-own',
+    scenario: 'lossAfterJoin',
     faults: ['membership', 'lost-disk'],
     wrong: 'A node with an empty disk considers itself a joining node, although the view records another disk for it.',
     patches: [

@@ -44,6 +44,7 @@ export const queueBugs: readonly PlantedBug[] = [
   },
   {
     name: 'claim-without-head',
+    scenario: 'backlog',
     workload: 'queues',
     faults: [],
     wrong: 'A claim reads the lane’s head outside its transaction, so two workers can claim one message.',
@@ -58,6 +59,7 @@ export const queueBugs: readonly PlantedBug[] = [
   },
   {
     name: 'recovery-without-fencing',
+    scenario: 'backlog',
     workload: 'queues',
     faults: workerFaults,
     needsHealing: true,
@@ -66,6 +68,7 @@ export const queueBugs: readonly PlantedBug[] = [
   },
   {
     name: 'ordering-key-ignored',
+    scenario: 'backlog',
     workload: 'queues',
     faults: [],
     needsHealing: true,
@@ -76,6 +79,7 @@ export const queueBugs: readonly PlantedBug[] = [
   },
   {
     name: 'cancel-only-signals',
+    scenario: 'backlog',
     workload: 'job-edits',
     faults: [],
     needsHealing: true,
@@ -90,6 +94,7 @@ export const queueBugs: readonly PlantedBug[] = [
   },
   {
     name: 'moved-job-untracked',
+    scenario: 'backlog',
     workload: 'job-edits',
     faults: [],
     needsHealing: true,
@@ -118,6 +123,7 @@ export const queueBugs: readonly PlantedBug[] = [
   },
   {
     name: 'starts-forgotten',
+    scenario: 'backlog',
     workload: 'job-limits',
     faults: [],
     needsHealing: true,
@@ -148,6 +154,7 @@ export const queueBugs: readonly PlantedBug[] = [
   },
   {
     name: 'compensation-dropped',
+    scenario: 'backlog',
     workload: 'sagas',
     faults: [],
     needsHealing: true,
@@ -162,6 +169,7 @@ export const queueBugs: readonly PlantedBug[] = [
   },
   {
     name: 'failed-step-compensated',
+    scenario: 'backlog',
     workload: 'sagas',
     faults: [],
     needsHealing: true,

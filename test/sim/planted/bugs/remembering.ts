@@ -63,6 +63,7 @@ export const rememberingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'acceptances-forgotten-on-restart',
+    scenario: 'restartedAcceptor',
     faults: needs.restarts,
     wrong: 'A restart brings acceptances not back.',
     patches: [{

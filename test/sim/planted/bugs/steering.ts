@@ -10,6 +10,7 @@ const views = 'node/moves/views.ts';
 export const steeringBugs: readonly PlantedBug[] = [
   {
     name: 'successor-written-blindly',
+    scenario: 'rivalOperators',
     faults: ['membership'],
     wrong: 'The next view is written without reading the current one, so a view may get two successors.',
     patches: [{ module: viewWriter, find: '[this.$first, 0, viewKey, $version]', replace: '[this.$first, 0]' }],

@@ -18,6 +18,7 @@ export const stoppingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'stopping-told-too-late',
+    scenario: 'busyStops',
     faults: ['stop'],
     wrong: 'Clients are notified of a stop only after the node has stopped accepting requests.',
     patches: [

@@ -58,6 +58,8 @@ export const storingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'table-ahead-of-journal',
+    scenario: 'overtakenJournals',
+    workload: 'ring',
     faults: needs.restarts,
     needsHealing: true,
     wrong: 'A checkpoint doesn’t wait for the journal: the table may have versions whose outcome a crash takes back.',
@@ -106,6 +108,7 @@ export const storingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'exchange-overlooks-leaves',
+    scenario: 'missedWrites',
     faults: needs.absences,
     needsHealing: true,
     wrong: 'Anti-entropy compares all but the last child of each node of the tree.',

@@ -6,6 +6,7 @@ const notices = 'node/reserved/notices.ts';
 export const tellingBugs: readonly PlantedBug[] = [
   {
     name: 'first-notice-kept',
+    scenario: 'newTimelines',
     needsHealing: true,
     wrong: 'A node that has a version of a system key ignores newer versions.',
     patches: [

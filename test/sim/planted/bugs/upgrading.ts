@@ -37,6 +37,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'reads-on-before-level-is-durable',
+    scenario: 'slowUpgrade',
     releases: 'both',
     wrong: 'A node that receives a feature level keeps processing messages before the level is durable.',
     patches: [
@@ -96,6 +97,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'answers-in-its-own-version',
+    scenario: 'firstRelease',
     releases: 'both',
     wrong: 'A handshake is answered in the newest protocol version, not in the version that it used.',
     patches: [

@@ -41,13 +41,15 @@ export const votingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'votes-past-a-reader',
-    workload: 'skew',
+    scenario: 'lateDecisions',
+    workload: 'multi',
     faults: needs.contention,
     wrong: 'A replica votes OK on a write of a key that another transaction has locked for reading.',
     patches: [{ module: ledger, find: 'this.locks.holderOf($key, true)', replace: 'this.locks.holderOf($key, false)' }],
   },
   {
     name: 'timestamp-not-above-version',
+    scenario: 'laggingReplica',
     faults: needs.contention,
     wrong: 'The timestamp voted is the one proposed, even where the replica holds a newer version: a slow clock’s write gets lost.',
     patches: [{
@@ -68,16 +70,18 @@ export const votingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'get-ignores-locks',
+    scenario: 'lateDecisions',
     faults: needs.contention,
     wrong: 'A linearizable read doesn’t wait for the writer that holds the key, which may be committed already.',
     patches: [{ module: reads, in: 'onPeek', find: 'this.$whenUnlocked($keys, $answer);', replace: '$answer();' }],
   },
   {
     name: 'get-from-one-replica',
+    scenario: 'laggingReplica',
     faults: needs.contention,
     wrong: 'A linearizable read believes the first replica that answers.',
     patches: [
-      { module: reads, find: '$state.answers < $state.group.majority', replace: '$state.answers < 1' },
+      { module: reads, find: '$state.answers < $state.group.majority', replace: '$state.answers < ($state.valueAt === null ? 1 : $state.group.majority)' },
       {
         module: reads,
         find: 'if ($round.$keys.every(isComplete)) $finish', replace: 'if ($round.$keys.every((state) => state.valueAt === null)) $finish',
