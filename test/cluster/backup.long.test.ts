@@ -229,7 +229,9 @@ it("--access restores users, and only an administrator's backup contains them", 
 });
 
 it('a backup service maintains a series, survives a cluster outage, and exits on SIGTERM', async () => {
-  const { cluster, at } = await start({ nodes: 1 });
+  const { cluster, db, at } = await start({ nodes: 1 });
+  // Another cluster may take a series that has no keys.
+  await db.set('kept', 1);
   const service = new Dtp(['backup', 'row', '--every', '1s', '--keep', '2'], cluster.directory);
   await eventually('old ones are removed', () => service.stdout.includes('removed: 000002'));
   expect(await cluster.dtp('backup', 'row', '--keep', '2')).toMatchObject(oneLine(5, 'another dtp'));
@@ -241,7 +243,7 @@ it('a backup service maintains a series, survives a cluster outage, and exits on
   );
   service.stdout = '';
   await cluster.start();
-  await eventually('it goes on', () => service.stdout.includes('0 keys'));
+  await eventually('it goes on', () => service.stdout.includes(': 1 key '));
   service.child.kill('SIGTERM');
   expect(await service.ended).toMatchObject({ code: 0 });
   expect(readdirSync(at('row')).filter((name) => /^\d/.test(name)).length).toBeLessThanOrEqual(3);
