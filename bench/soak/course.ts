@@ -20,8 +20,8 @@ export interface Soak {
 }
 
 export const units = 30;
-/** The second backup falls among the faults, and neither of the compared windows has one. */
-export const backupEveryUnits = 20;
+/** Each of the compared windows begins soon after a backup, and ends before the next. */
+export const backupEveryUnits = 6.05;
 /** By then the caches and the history are full, and the first tombstones have been collected. */
 const warmUpUnits = 7;
 const windowUnits = 5;

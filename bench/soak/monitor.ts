@@ -1,5 +1,6 @@
 /** Records what happens in a soak run, and prints it as it happens. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { inspect } from 'node:util';
 import type { DtpError } from '../../client/index.ts';
 import { longestMs } from '../load/histogram.ts';
 import { number, say } from '../report/table.ts';
@@ -66,7 +67,7 @@ export class Monitor implements TrafficListener {
     for (const window of this.#windows) window.failed++;
     const name = `${this.phase}, ${error.code}`;
     const isAllowed = this.phase === 'burst' && surplusCodes.includes(error.code);
-    if (!isAllowed && !(name in this.failures)) this.fault(`${this.phase}: ${kind} failed with ${String(error)}`);
+    if (!isAllowed && !(name in this.failures)) this.fault(`${this.phase}: ${kind} failed with ${String(error)} ${inspect(error.details)}`);
     this.failures[name] = (this.failures[name] ?? 0) + 1;
   }
 

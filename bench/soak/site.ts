@@ -117,7 +117,7 @@ export class SoakSite extends EventEmitter<Events> {
       DTP_BACKUP_CACHE: path.join(directory, 'backup-cache'),
     };
     const options = { cwd: directory, env, execArgv: preload, silent: true, detached: true };
-    const words = ['backup', this.series, '--continuous', '--every', `${this.#backupEveryMs / 1_000}s`];
+    const words = ['backup', this.series, '--continuous', '--every', `${Math.round(this.#backupEveryMs / 1_000)}s`];
     const child = isBackup ? fork(dtp, words, options) : fork(programOf('worker.js'), urls, options);
     this.#running.set(name, child);
     let isReady = !isBackup;
