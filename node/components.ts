@@ -46,6 +46,11 @@ export function componentsOf(
     peers,
     health: parts.health,
     stepAside: parts.stepAside,
+    contendedCommits: {
+      tick: () => {
+        if (parts.stepAside.isPausingAndAvoided) commits.turnAwayContended('the node is stalling');
+      },
+    },
     core: parts.core,
     admission: parts.admission,
     loadReport: parts.loadReport,

@@ -139,7 +139,7 @@ export class Peer {
   #backSinceMs = Number.NEGATIVE_INFINITY;
   /** It has said that it is about to stop. */
   #isLeaving = false;
-  #isHandingBack = false;
+  #handedBack: ReadonlySet<Request> | null = null;
   #isRedialling = false;
   /** See `whenSettled`. */
   readonly #unsettled = new Set<() => void>();
@@ -288,7 +288,7 @@ export class Peer {
 
   /** The request's turn has come. @internal */
   passed(request: Request): void {
-    if (this.#isHandingBack && request.call !== undefined) return;
+    if (this.#handedBack?.has(request) === true) return;
     if (request.question.kind !== 'commit') return this.#send(request, 0);
     if (this.#nextNumber < this.#endOfNumbers) this.#send(request, this.#nextNumber++);
     else this.#unnumbered.add(request);
@@ -343,11 +343,19 @@ export class Peer {
   /** What it was to do, and was not sent yet, is for others to do. */
   #leaves(): void {
     this.#isLeaving = true;
-    const unsent = [...this.#unsent].filter(({ call }) => call !== undefined);
+    this.#handBack([...this.#unsent].filter(({ call }) => call !== undefined));
+  }
+
+  /** New calls go elsewhere now, and those that wait here follow them. A single write stays behind the earlier ones of its key. */
+  peerBecameUnhealthy(): void {
+    this.#handBack([...this.#unsent].filter(({ call, orderKey }) => call !== undefined && orderKey === undefined));
+  }
+
+  #handBack(unsent: readonly Request[]): void {
     const exchanges = unsent.map(({ exchange }) => exchange);
-    this.#isHandingBack = true;
+    this.#handedBack = new Set(unsent);
     for (const request of unsent) request.drop();
-    this.#isHandingBack = false;
+    this.#handedBack = null;
     for (const exchange of exchanges) exchange?.lost();
   }
 

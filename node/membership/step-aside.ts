@@ -56,6 +56,8 @@ export class StepAside {
   /** The share of recent heartbeats that have waited, for each session. */
   readonly #queuedShares = new WeakMap<object, number>();
   #stalledShares: number[] = [];
+  /** Of the last window, whether or not load was the cause. */
+  #lateShare = 0;
   /** When this node was last not the only overloaded one. */
   #sharedAtMs: number;
   #sentBytes = 0;
@@ -74,6 +76,13 @@ export class StepAside {
     if (state.kind !== 'stalling' || !this.#isStalling || this.#tickedAtMs - state.sinceMs < stalls.reportedAfterMs)
       return 0;
     return this.#stalledShares.reduce((sum, share) => sum + share) / this.#stalledShares.length;
+  }
+
+  /** Whether the process keeps pausing, and new calls go to other nodes. */
+  get isPausingAndAvoided(): boolean {
+    const { topology, peers } = this.#options;
+    if (this.#lateShare < stalls.shareMin || this.#state.kind === 'overloaded') return false;
+    return peers.distances.isUnhealthy && topology.view.replicationFactor >= 3 && this.#hasSuccessors();
   }
 
   tick(): void {
@@ -189,6 +198,7 @@ export class StepAside {
     // If this process is late itself, all its links look slow.
     const isCongested = late < stalls.shareMin / 4 && busy < 0.5 && isSending && this.#hasCongestedLinks;
     this.#options.peers.distances.strain = { busyPercent: Math.round(100 * busy), isCongested };
+    this.#lateShare = late;
     // Its own work may have delayed the timers, or have used up its quota.
     const mayBeLoad = busy > Math.min(late, 1 - late) / 2;
     this.#stalledShares = [...this.#stalledShares, mayBeLoad ? 0 : late].slice(-stalls.ofWindows);

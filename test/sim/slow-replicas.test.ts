@@ -124,6 +124,35 @@ it.each([
   });
 });
 
+it('transactions that queue for a key leave a pausing coordinator with the new calls', async () => {
+  await simulate({ seed: 6 }, async ({ db, cluster, now, sleep }) => {
+    await sleep(1_000);
+    for (const node of cluster.nodes) cluster.slowDisk(node, 12);
+    cluster.stutter('n1', 570, 600);
+    const calls: Promise<number>[] = [];
+    for (let i = 0; i < 120; i++) {
+      const beganMs = now();
+      const call = db.transaction(async (tx) => {
+        if (!(await tx.has(['receipt', i]))) tx.add('paid', 1);
+      });
+      calls.push(call.then(() => now() - beganMs));
+      await sleep(25);
+    }
+    expect(Math.max(...(await Promise.all(calls)))).toBeLessThan(7_000);
+    expect(await db.get('paid')).toBe(120);
+  });
+});
+
+it('requests that wait in the client leave a pausing node with the new calls', async () => {
+  await simulate({ seed: 6 }, async ({ db, cluster, sleep }) => {
+    await sleep(1_000);
+    cluster.slow(['c1'], 20);
+    cluster.stutter('n1', 590, 600);
+    const lists = Array.from({ length: 600 }, (_, i) => db.transaction((tx) => tx.list([['a', i]]).toArray()));
+    expect((await Promise.allSettled(lists)).filter(({ status }) => status === 'rejected')).toEqual([]);
+  });
+});
+
 it.each([
   ['leave a node with a weak processor', ['n1'], { processorSpeed: 0.005 }, ['n1', 'n2']],
   ['leave a node with narrow links', ['n1'], { linkBytesPerSecond: 60_000 }, ['n1', 'n2']],

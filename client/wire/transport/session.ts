@@ -105,7 +105,7 @@ export class Session {
   /** The number of answered heartbeats. */
   measurements = 0;
   /** Each pong says how many requests of the client wait on this side. */
-  requests: { readonly queuedCount: number } | null = null;
+  requests: { readonly queuedCount: number; peerBecameUnhealthy?(): void } | null = null;
   queuedAtPeer = 0;
   /** How late the peer's timers have recently been, on average. */
   peerLagMs = 0;
@@ -382,6 +382,7 @@ export class Session {
   #measure(pong: Pong, nowMs: number): void {
     const { delays, lagMs, unhealthy, strain } = namesOf(pong);
     this.strain = decodeStrain(strain);
+    const wasUnhealthy = this.isUnhealthy;
     this.isUnhealthy = unhealthy === true;
     if (this.peer.role === 'node') this.delays = decodeDelays(delays) ?? this.delays;
     const { queued } = namesOf(pong);
@@ -389,6 +390,7 @@ export class Session {
     this.peerLagMs += ((typeof lagMs === 'number' && lagMs > 0 ? lagMs : 0) - this.peerLagMs) / 8;
     this.measurements++;
     this.#heartbeat?.measure(fieldsOf(pong).sentAtMs, nowMs, typeof lagMs === 'number' && lagMs > 0 ? lagMs : 0);
+    if (this.isUnhealthy && !wasUnhealthy) this.requests?.peerBecameUnhealthy?.();
   }
 
   #answerPing(ping: Ping): void {

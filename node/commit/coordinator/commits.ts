@@ -265,7 +265,20 @@ export class Commits {
 
   /** Whatever the replicas have not been asked yet never will be. */
   turnAway(why: string): void {
-    const waiting = [...this.#pending].filter(({ state }) => state === 'waiting' || state === 'offering');
+    this.#sendElsewhere(why, ({ state }) => state === 'waiting' || state === 'offering');
+  }
+
+  /**
+   * Commits that queue for keys would get one turn per pause of this node, and conflict with those of the next coordinator.
+   * Blind writes stay, because they commit together and in order.
+   */
+  turnAwayContended(why: string): void {
+    this.#sendElsewhere(why, ({ client, waitsFor, mayFollow, answered }) =>
+      client.account !== undefined && !mayFollow && !answered && (waitsFor === 'keys' || waitsFor === 'lock' || waitsFor === 'range'));
+  }
+
+  #sendElsewhere(why: string, isChosen: (commit: PendingCommit) => boolean): void {
+    const waiting = [...this.#pending].filter(isChosen);
     for (const commit of waiting) this.#answers.tell(commit, [Tag.failed, commit.request, 'not-ready', why]);
     for (const commit of waiting) this.#leave(commit);
   }
