@@ -67,7 +67,8 @@ export class Monitor implements TrafficListener {
     for (const window of this.#windows) window.failed++;
     const name = `${this.phase}, ${error.code}`;
     const isAllowed = this.phase === 'burst' && surplusCodes.includes(error.code);
-    if (!isAllowed && !(name in this.failures)) this.fault(`${this.phase}: ${kind} failed with ${String(error)} ${inspect(error.details)}`);
+    if (!isAllowed && !(name in this.failures))
+      this.fault(`${this.phase}: ${kind} failed with ${String(error)} ${inspect(error.details)}`);
     this.failures[name] = (this.failures[name] ?? 0) + 1;
   }
 
