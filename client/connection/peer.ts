@@ -28,6 +28,7 @@ import type { Session, SessionMessage } from '../wire/transport/session.ts';
 import { TransientMap } from '../wire/transient.ts';
 import { estimatedBytes } from '../wire/messages/codec.ts';
 import { costPerKey } from '../wire/transport/delay-window.ts';
+import { MovingWrites } from './moving-writes.ts';
 import { Lane, Paced, SendWindow, type PacedCall } from './send-window.ts';
 
 export type Answer = Values | Ranged | Committed | Aborted | StatusIs | Explained | Points | Audited | AuditedKeys | ViewIs | Failed
@@ -105,7 +106,7 @@ export class Request extends Paced {
 
   /** Null unless it waits because the node cannot take it. */
   get obstacle(): Failed | null {
-    return this.state === 'waiting' || this.state === 'hopeless' ? this.#peer.backlog : null;
+    return this.state === 'waiting' || this.state === 'hopeless' || this.state === 'moving' ? this.#peer.backlog : null;
   }
 
   pass(): void {
@@ -140,6 +141,7 @@ export class Peer {
   /** It has said that it is about to stop. */
   #isLeaving = false;
   #handedBack: ReadonlySet<Request> | null = null;
+  #moving = new MovingWrites<Request>();
   #isRedialling = false;
   /** See `whenSettled`. */
   readonly #unsettled = new Set<() => void>();
@@ -188,7 +190,7 @@ export class Peer {
 
   /** Whether a write of this key waits to be sent. */
   hasWriteOf(orderKey: string): boolean {
-    return this.#lanes.small.queue.hasWriteOf(orderKey) || this.#lanes.large.queue.hasWriteOf(orderKey);
+    return this.#lanes.small.queue.hasWriteOf(orderKey) || this.#lanes.large.queue.hasWriteOf(orderKey) || this.#moving.has(orderKey);
   }
 
   /** Defined if the node runs in this thread. A read must not overtake a write that its caller has not waited for. */
@@ -266,6 +268,7 @@ export class Peer {
     this.#unsent = new Set();
     this.#unnumbered = new Set();
     this.#lanes = newLanes();
+    this.#moving = new MovingWrites();
     for (const { exchange } of requests) exchange?.lost();
     if (!this.#isRedialling) this.#settle();
   }
@@ -281,7 +284,10 @@ export class Peer {
       throw new DtpError('overloaded', `Too many requests are already waiting for node ${this.id}.`, { node: this.id });
     }
     const request = new Request(this, lane, exchange, question);
-    this.#window?.enter(request, question.isUrgent === true);
+    if (question.isUrgent !== true && this.#moving.has(question.orderKey)) {
+      request.state = 'moving';
+      this.#moving.add(request);
+    } else this.#window?.enter(request, question.isUrgent === true);
     if (!request.isSent) this.#unsent.add(request);
     return request;
   }
@@ -346,9 +352,11 @@ export class Peer {
     this.#handBack([...this.#unsent].filter(({ call }) => call !== undefined));
   }
 
-  /** New calls go elsewhere now, and those that wait here follow them. A single write stays behind the earlier ones of its key. */
+  /** New calls go elsewhere now, and those that wait here follow them. A write of a tracked key is routed back here at first. */
   peerBecameUnhealthy(): void {
-    this.#handBack([...this.#unsent].filter(({ call, orderKey }) => call !== undefined && orderKey === undefined));
+    const unsent = [...this.#unsent].filter(({ call }) => call !== undefined);
+    this.#moving.track(this.#sent.values(), unsent);
+    this.#handBack(unsent);
   }
 
   #handBack(unsent: readonly Request[]): void {
@@ -407,6 +415,7 @@ export class Peer {
     if (request?.exchange) request.exchange.answered(answer);
     // Too late for whom it was meant: others wait for that turn.
     else if (answer[0] === Tag.aborted && fieldsOf(answer).lease !== 0) this.send([Tag.giveUp, fieldsOf(answer).lease]);
+    if (request !== undefined && this.#moving.has(request.orderKey)) this.#handBack(this.#moving.answered(request));
   }
 
   #learnSize(answer: Values): void {

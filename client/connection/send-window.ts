@@ -31,8 +31,8 @@ export abstract class Paced implements Queued {
   readonly cost: number;
   /** Requests without a call, such as for the status, are limited only by their lane. */
   readonly call: PacedCall | undefined;
-  /** A `hopeless` request is never sent, because it could not meet its deadline. */
-  state: 'new' | 'waiting' | 'hopeless' | 'passed' | 'ended' = 'new';
+  /** A `hopeless` request is never sent, because it could not meet its deadline. For `moving`, see moving-writes.ts. */
+  state: 'new' | 'waiting' | 'hopeless' | 'moving' | 'passed' | 'ended' = 'new';
   isSent = false;
   queuedAtMs = 0;
   passedAtMs = 0;

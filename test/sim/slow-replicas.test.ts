@@ -153,6 +153,18 @@ it('requests that wait in the client leave a pausing node with the new calls', a
   });
 });
 
+it.each([1_000, 10])('waiting writes of %i keys leave a pausing node, and keep their order', async (keys) => {
+  await simulate({ seed: 6 }, async ({ db, cluster, sleep }) => {
+    await sleep(1_000);
+    cluster.slow(['c1'], 20);
+    cluster.stutter('n1', 590, 600);
+    const writes = Array.from({ length: 1_000 }, (_, i) => db.set(['a', i % keys], { i, text: 'x'.repeat(1_000) }));
+    expect((await Promise.allSettled(writes)).filter(({ status }) => status === 'rejected')).toHaveLength(0);
+    const stored = await db.list(['a']).toArray();
+    expect(stored.map(({ value }) => value.i)).toEqual(Array.from({ length: keys }, (_, key) => 1_000 - keys + key));
+  });
+});
+
 it.each([
   ['leave a node with a weak processor', ['n1'], { processorSpeed: 0.005 }, ['n1', 'n2']],
   ['leave a node with narrow links', ['n1'], { linkBytesPerSecond: 60_000 }, ['n1', 'n2']],
