@@ -4,9 +4,12 @@
  */
 interface Ordered {
   readonly orderKey: string | undefined;
+  readonly size: number;
 }
 
 export class MovingWrites<T extends Ordered> {
+  /** The total size of the writes that were added and not deleted. */
+  size = 0;
   readonly #byKey = new Map<string | undefined, { readonly unanswered: Set<T>; readonly waiting: Set<T> }>();
 
   /** Starts to track each key that has both unanswered and unsent writes. */
@@ -27,6 +30,13 @@ export class MovingWrites<T extends Ordered> {
   /** The key must be tracked. */
   add(write: T): void {
     this.#byKey.get(write.orderKey)!.waiting.add(write);
+    this.size += write.size;
+  }
+
+  /** An added write has moved, or its call has ended. */
+  delete(write: T): void {
+    this.#byKey.get(write.orderKey)?.waiting.delete(write);
+    this.size -= write.size;
   }
 
   /** Returns the writes that can move now, in their order. The key must be tracked. */

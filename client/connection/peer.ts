@@ -104,6 +104,11 @@ export class Request extends Paced {
     return this.question.orderKey;
   }
 
+  /** Later writes of its key may have passed it, so it must not be sent to another node either. */
+  get isOvertaken(): boolean {
+    return this.state === 'hopeless' && this.orderKey !== undefined;
+  }
+
   /** Null unless it waits because the node cannot take it. */
   get obstacle(): Failed | null {
     return this.state === 'waiting' || this.state === 'hopeless' || this.state === 'moving' ? this.#peer.backlog : null;
@@ -262,7 +267,7 @@ export class Peer {
     this.#session = this.#window = null;
     this.downReason = reason;
     this.#nextNumber = this.#endOfNumbers = 0;
-    const requests = [...this.#sent.values(), ...this.#unsent];
+    const requests = [...this.#sent.values(), ...this.#unsent].filter(({ isOvertaken }) => !isOvertaken);
     this.#sent = new TransientMap();
     this.#awaited = 0;
     this.#unsent = new Set();
@@ -280,7 +285,7 @@ export class Peer {
    */
   ask(exchange: Exchange, question: Question): Request {
     const lane = this.#laneOf(question);
-    if (lane.waitingSize >= (question.kind === 'commit' ? waitingBytesMax : waitingRequestsMax)) {
+    if (lane.waitingSize >= (question.kind === 'commit' ? waitingBytesMax - this.#moving.size : waitingRequestsMax)) {
       throw new DtpError('overloaded', `Too many requests are already waiting for node ${this.id}.`, { node: this.id });
     }
     const request = new Request(this, lane, exchange, question);
@@ -304,6 +309,7 @@ export class Peer {
   dropped(request: Request): void {
     if (!this.#unsent.delete(request)) return;
     this.#unnumbered.delete(request);
+    if (request.state === 'moving') this.#moving.delete(request);
     this.#window?.leave(request);
   }
 
@@ -349,12 +355,16 @@ export class Peer {
   /** What it was to do, and was not sent yet, is for others to do. */
   #leaves(): void {
     this.#isLeaving = true;
-    this.#handBack([...this.#unsent].filter(({ call }) => call !== undefined));
+    this.#handBack(this.#movable);
+  }
+
+  get #movable(): Request[] {
+    return [...this.#unsent].filter(({ call, isOvertaken }) => call !== undefined && !isOvertaken);
   }
 
   /** New calls go elsewhere now, and those that wait here follow them. A write of a tracked key is routed back here at first. */
   peerBecameUnhealthy(): void {
-    const unsent = [...this.#unsent].filter(({ call }) => call !== undefined);
+    const unsent = this.#movable;
     this.#moving.track(this.#sent.values(), unsent);
     this.#handBack(unsent);
   }

@@ -165,6 +165,17 @@ it.each([1_000, 10])('waiting writes of %i keys leave a pausing node, and keep t
   });
 });
 
+it.each([3_100, 3_650])('a write that is too late for its %i ms does not follow a newer one', async (timeoutMs) => {
+  await simulate({ seed: 6 }, async ({ db, cluster, sleep }) => {
+    await sleep(1_000);
+    cluster.slow(['c1'], 20);
+    cluster.stutter('n1', 590, 600);
+    const others = Array.from({ length: 150 }, (_, i) => db.set(['a', i], 'x'.repeat(1_000), { timeoutMs }));
+    await Promise.allSettled([...others, db.set('k', 'old', { timeoutMs }), db.set('k', 'new')]);
+    expect(await db.get('k')).toBe('new');
+  });
+});
+
 it.each([
   ['leave a node with a weak processor', ['n1'], { processorSpeed: 0.005 }, ['n1', 'n2']],
   ['leave a node with narrow links', ['n1'], { linkBytesPerSecond: 60_000 }, ['n1', 'n2']],
