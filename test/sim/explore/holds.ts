@@ -13,5 +13,5 @@ export function holdBody([reads, writes]: Body, takenAt: Version | null, keys: r
   if (takenAt !== null) return [[rows.head, takenAt], writes.concat(rows.release(partitions, []))];
   const readKeys = reads.filter((field) => typeof field === 'string');
   const writeKeys = [record, keys[0] as Key];
-  return [reads, rows.take({ readKeys, writeKeys, writeValues: [value, value], ranges: [], partitions })];
+  return [reads, rows.take({ readKeys, writeKeys, writeValues: [value, value], ranges: [], partitions }, () => true)];
 }
