@@ -1,13 +1,17 @@
 /** Real processes, and a coordinator under 2PC that is killed between the votes and the first word of its decision. */
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { connect, DtpError, type Database, type NodeStatus } from '../../client/index.ts';
 import { encodeKey } from '../../client/keys/keys.ts';
 import { Placement } from '../../client/wire/placement/placement.ts';
 import type { View } from '../../client/wire/placement/view.ts';
+import { Routes } from '../../client/wire/transport/routes.ts';
 import { eventually, untilWhole, useClusters, type TestCluster } from './harness.ts';
 import { makeLinkedNodes, type LinkedNodes } from './linked-nodes.ts';
 
 const makeCluster = useClusters();
+
+// n1 must coordinate. On a busy machine, the client can measure another node as quicker.
+vi.spyOn(Routes.prototype, 'quickestFirst').mockImplementation((_work, group, preferred = group) => preferred);
 
 const cleanUps: (() => unknown)[] = [];
 afterEach(async () => {
