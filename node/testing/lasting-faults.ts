@@ -5,6 +5,7 @@ interface Machines {
   readonly world: World;
   readonly lastingFaults: LastingFaults;
   readonly ids: readonly string[];
+  readonly roster: { isToRun(id: string): boolean };
   start(id: string): void;
   crash(id: string, downMs: number): void;
   excuseFatal(id: string): { end: () => void };
@@ -43,7 +44,7 @@ const diskThatIs =
 /** The node runs for a fifth of each round. */
 const crashLoop: Begin = (machines, id) => {
   const { heldDown } = machines.lastingFaults;
-  const release = (): void => void (heldDown.delete(id) && machines.ids.includes(id) && machines.start(id));
+  const release = (): void => void (heldDown.delete(id) && machines.roster.isToRun(id) && machines.start(id));
   const stop = repeat(machines.world, 2_500, () => {
     heldDown.add(id);
     machines.crash(id, 0);

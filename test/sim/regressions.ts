@@ -22,4 +22,5 @@ export const regressions: readonly Regression[] = [
   { seed: 505410, story: 'The simulation demanded that 359 calls on two keys end within a minute, on a network that completes about 215.' },
   { seed: 20026, story: 'Copies of one audit entry for each user filled the chain, which then rotated forever.' },
   { seed: 40025, story: 'A damaged node never refilled: its first survey missed a member that had a new address.' },
+  { seed: 900424, story: 'A simulated crash loop never restarted a removed node, which therefore could not learn of its removal.' },
 ];
