@@ -94,6 +94,8 @@ export class PageCache {
   #older = new Map<number, number>();
   /** For how long the present reader has waited. Its own rows stay recent meanwhile, or it might never finish. */
   #waitedMs = 0;
+  /** Until an attempt has read its rows, a reader's waits add up. A small cache can make it need different rows in turn. */
+  #hasSucceeded = false;
   readonly #ready: (() => void)[] = [];
   #isClosed = false;
 
@@ -135,6 +137,7 @@ export class PageCache {
     this.#attempt = attempt;
     try {
       const result = read();
+      this.#hasSucceeded ||= outer === null && attempt.miss === null && this.#reads > attempt.readsBefore;
       return attempt.miss ?? result;
     } catch (error) {
       if (error !== interruption || attempt.miss === null) throw error;
@@ -177,9 +180,10 @@ export class PageCache {
   /** Calls back later, when another attempt would get further; never after the table is closed. */
   load({ keys, further }: Miss, done: (diskReads: number) => void): void {
     if (this.#isClosed) return;
-    const sinceMs = this.#source.nowMs();
+    const sinceMs = this.#source.nowMs() - (this.#hasSucceeded ? 0 : this.#waitedMs);
     const retry = (diskReads: number): void => {
       this.#waitedMs = this.#source.nowMs() - sinceMs;
+      this.#hasSucceeded = false;
       done(diskReads);
       this.#waitedMs = 0;
     };

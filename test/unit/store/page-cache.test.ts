@@ -7,7 +7,7 @@ const keyOf = (page: number): Buffer => Buffer.from(String(page));
 const numbers = (count: number, from = 0): number[] => Array.from({ length: count }, (_, i) => from + i);
 
 /** Each key has a page, and a disk read takes 1 ms. The page that was used longest ago is evicted. */
-function tableWithMemory(pagesMax: number) {
+function tableWithMemory(pagesMax: number, settings = {}) {
   const [usedAt, events] = [new Map(), []];
   const state = { nowMs: 0, reads: 0 };
   let [faults, uses] = [0, 0];
@@ -21,6 +21,7 @@ function tableWithMemory(pagesMax: number) {
     jobsMax: 2,
     residentMs: 2_000,
     cautionMs: 100,
+    ...settings,
     nowMs: () => state.nowMs,
     takeFaults: () => faults,
     nextTurn: (action) => events.push(action),
@@ -108,4 +109,19 @@ it('repeats a scan that has no limit only a few times', () => {
 it('finishes a scan of 2 GB with 1 GB of memory', () => {
   const { scan, finishes } = tableWithMemory(250_000);
   expect(finishes(1e6, () => scan(500_000))).toBe(true);
+});
+
+it('finishes a read whose rows displace each other from a cache of one', () => {
+  const { pages, get, finishes } = tableWithMemory(0, { residentMs: 0, cautionMs: Infinity });
+  get(numbers(6, 1e6));
+  let cached = 0;
+  const read = (): void => {
+    for (const row of [10, 20, 10]) {
+      if (row === cached) continue;
+      pages.beforeSeek(keyOf(row));
+      pages.beforeSeek(keyOf(row + 1));
+      cached = row;
+    }
+  };
+  expect(finishes(100, read, byKey)).toBe(true);
 });
