@@ -109,7 +109,10 @@ export class CommitCore {
       if (!this.coordinator.onWritesWanted(from, id)) this.participant.onWritesWanted(from, id);
     },
     [Tag.marks]: (from, message, incarnation) => this.participant.onMarks(from, incarnation, message),
-    [Tag.recover]: (from, message) => this.participant.onRecover(from, message),
+    [Tag.recover]: (from, message) => {
+      this.participant.onRecover(from, message);
+      this.recovery.onRecover(from, message);
+    },
     [Tag.promise]: (from, message) => {
       this.recovery.onPromise(from, message);
       this.operatorDecision.onPromise(from, message);

@@ -23,4 +23,6 @@ export const regressions: readonly Regression[] = [
   { seed: 20026, story: 'Copies of one audit entry for each user filled the chain, which then rotated forever.' },
   { seed: 40025, story: 'A damaged node never refilled: its first survey missed a member that had a new address.' },
   { seed: 900424, story: 'A simulated crash loop never restarted a removed node, which therefore could not learn of its removal.' },
+  { seed: 900810, story: 'A broken link blocked a replica’s recovery, and the only node that reached a majority had no vote to recover.' },
+  { seed: 900978, story: 'A vote loaded two cold rows in turn forever, because each displaced the other from the version cache.' },
 ];

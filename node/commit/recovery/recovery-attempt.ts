@@ -59,6 +59,8 @@ export interface RecoveryAttempt {
   /** All who are asked and told: the replicas, and whoever else is among the above. */
   members: readonly string[];
   readonly listeners: OnOutcome[];
+  /** The nodes that have asked for this recovery (blocked-request.ts). */
+  readonly blockedNodes: Set<string>;
   readonly startedAtMs: number;
   /** It also pauses while it waits for a slot (ballot-slots.ts). */
   phase: 'pausing' | 'promising' | 'accepting';
@@ -88,7 +90,7 @@ export function newAttempt(
     id, epoch, protocol, scope: protocol === null ? 'claimed' : 'known', partitions, groups: [], witnessing: [], accepting: [],
     members: [], listeners: [], startedAtMs: nowMs, phase: 'pausing', round: 0, highestRoundSeen: 0, rounds: 0, untilMs: 0,
     blockedSinceMs: null, witnesses: new Map(), proposal: UNDECIDED, acceptedBy: new Set(), forgotBy: new Set(), finishedAt: new Map(),
-    askedAtMs: nowMs, body: null, essential: new Set(),
+    askedAtMs: nowMs, body: null, essential: new Set(), blockedNodes: new Set(),
   };
 }
 

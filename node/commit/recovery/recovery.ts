@@ -40,6 +40,7 @@ import {
   type ReservedBallot,
 } from './recovery-attempt.ts';
 import { BallotSlots } from './ballot-slots.ts';
+import { blockedNames, blockedRequestIn } from './blocked-request.ts';
 import type { Timeouts } from './timeouts.ts';
 import { hasFlowMessages, type Level } from '../flow-level.ts';
 import { parseBody } from '../body.ts';
@@ -102,11 +103,12 @@ export class Recovery {
     return [...this.#attempts.values()].map(
       ({
         id, protocol, scope, partitions, listeners, phase, round, highestRoundSeen, witnesses, proposal, acceptedBy, forgotBy,
-        finishedAt, body, essential,
+        finishedAt, body, essential, blockedNodes,
       }) => ({
         id, protocol: protocol?.name ?? null, scope, partitions, listeners: listeners.length, phase, round, highestRoundSeen,
         witnesses: [...witnesses.values()], proposal, acceptedBy: [...acceptedBy].sort(), forgotBy: [...forgotBy].sort(),
         finishedAt: [...finishedAt], hasBody: body !== null, essential: scope === 'everywhere' ? [...essential] : [],
+        blockedNodes: [...blockedNodes].sort(),
       }),
     );
   }
@@ -160,6 +162,18 @@ export class Recovery {
   addClaim({ id, epoch, partitions }: Omit<RecoveryRequest, 'protocolNumber'>): void {
     const attempt = this.#attempts.get(formatTxnId(id));
     for (const group of this.#options.topology.at(epoch).groupsOf(partitions)) attempt?.essential.add(group);
+  }
+
+  /** The sender is blocked, perhaps only by its own links. This node recovers the transaction if it reaches the majorities. */
+  onRecover(from: string, message: Recover): void {
+    const { topology, nowMs } = this.#options;
+    const request = blockedRequestIn(message, topology);
+    if (request === null) return;
+    const trial = newAttempt({ protocol: protocols[request.protocolNumber] as CommitProtocol, ...request }, nowMs());
+    chooseMembers(trial, topology, request.partitions);
+    if (from === topology.self || this.#waitsFor(trial).length > 0) return;
+    if (!this.isActive(request.id)) this.start(request, 'another node is blocked');
+    this.#attempts.get(formatTxnId(request.id))?.blockedNodes.add(from);
   }
 
   onPromise(from: string, message: Promised): void {
@@ -232,6 +246,9 @@ export class Recovery {
     // A commit is finished when all who were sent the prepare have acknowledged it. We were, and have not: it was an abort, of
     // which nobody waits for us to hear.
     if (this.#options.ledger.holds(attempt.id)) return this.#decide(attempt, ABORT);
+    // Blocked nodes can draw that conclusion too. They get no outcome, because it would count as this node's.
+    for (const blocked of attempt.blockedNodes) this.#options.outbox.send(blocked, [Tag.finished, node, incarnation, number, UNDECIDED]);
+    attempt.blockedNodes.clear();
     attempt.finishedAt.set(from, outcome);
     this.#evaluate(attempt);
   }
@@ -410,7 +427,7 @@ export class Recovery {
   #askMember(attempt: RecoveryAttempt, member: string): void {
     const { id: { node, incarnation, number }, round, epoch } = attempt;
     const recover: Recover = [Tag.recover, node, incarnation, number, round, this.#options.topology.self, epoch];
-    this.#options.outbox.send(member, this.#hasBody(attempt) ? addNames(recover, { hasBody: true }) : recover);
+    this.#options.outbox.send(member, this.#hasBody(attempt) ? addNames(recover, { hasBody: true, ...blockedNames(attempt) }) : recover);
   }
 
   /** This node has the body as a replica or as the coordinator, and sends it to replicas that ask for it. */

@@ -22,10 +22,10 @@ export class Bench {
   /** Has this node itself voted OK, and not heard the outcome? */
   held = false;
 
-  constructor(topology = three) {
+  constructor(topology = three, options = {}) {
     this.topology = topology;
     const log = { debug() {}, info() {}, warn() {}, error() {} };
-    this.recovery = new Recovery({ topology, outbox: this.outbox, nowMs: () => this.nowMs, randomUint32: () => this.random, log, ballotTimeoutMs: 1_000, ledger: { holds: () => this.held } });
+    this.recovery = new Recovery({ topology, outbox: this.outbox, nowMs: () => this.nowMs, randomUint32: () => this.random, log, ballotTimeoutMs: 1_000, ledger: { holds: () => this.held }, ...options });
   }
 
   start(partitions: readonly number[] = [0], protocolNumber = 0): void {
