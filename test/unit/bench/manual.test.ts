@@ -2,10 +2,12 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import os from 'node:os';
 import path from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { tables } from '../../../bench/manual/command.ts';
 import { publish, render } from '../../../bench/manual/pages.ts';
 import { Results } from '../../../bench/manual/results.ts';
 import { spread } from '../../../bench/manual/section.ts';
 import { WarmUps } from '../../../bench/runner/warm-up.ts';
+import { root } from '../../tidy/sources.ts';
 
 function newDirectory() {
   const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-manual-'));
@@ -76,4 +78,14 @@ it('a table replaces only its own part of the page, and names its commit and any
   expect(readFileSync(page, 'utf8')).toBe(pageWith(rendered.text));
   expect(rendered.text).toMatch(/^New\.\n\n.*not yet steady.*: slow\.\n\n.*1\.0\.0, commit abc/);
   expect(() => publish(directory, 'b', rendered)).toThrow('needs the lines <!-- figures: b -->');
+});
+
+it.each([
+  { page: 'docs/benchmarks.md', expected: tables },
+  { page: 'README.md', expected: tables.filter(({ headline }) => headline) },
+])('$page marks the place of each of its tables', ({ page, expected }) => {
+  const marked = readFileSync(path.join(root, page), 'utf8').matchAll(
+    /<!-- figures: (\S+) -->[^]*?<!-- end of \1 -->/g,
+  );
+  expect([...marked].map(([, name]) => name).sort()).toEqual(expected.map(({ name }) => name).sort());
 });
