@@ -45,6 +45,8 @@ interface WalkHooks {
   /** Takes the table keys of damaged rows, which are then not reported. */
   readonly damaged?: ((at: Buffer) => void) | undefined;
   readonly met?: (at: Buffer) => void;
+  /** Takes the table's rows that the overlay replaces or removes. A crash can bring them back. */
+  readonly onCovered?: ((key: Key, stored: Row) => void) | undefined;
   /** A row may be missing. */
   readonly onSuspect?: (() => void) | undefined;
 }
@@ -92,7 +94,7 @@ export class Versions {
     this.#damaged = damaged;
     this.absence = new AbsenceCheck({
       table, overlay: this.overlay, digests: this.digests, tableDigests: this.tableDigests, partitionOf, damaged,
-      intactRows: (partition, leaf) => this.#rows(partition, leaf, null, () => {}),
+      intactRows: (partition, leaf) => this.#rows(partition, leaf, null, { damaged: () => {} }),
     });
     for (const { key, value: row } of table.range(...digestBounds)) {
       const place = placeOfDigestKey(key);
@@ -123,7 +125,7 @@ export class Versions {
   /** From the rows, each of which has a checksum of its own. A row that is missing among them is not found out by this; others have it. */
   #rebuildBranch(partition: number, branch: number): Put {
     for (let leaf = branch * fanout; leaf < (branch + 1) * fanout; leaf++) {
-      for (const [key, { version, checksum, tombstone }] of this.#rows(partition, leaf, null, () => {})) {
+      for (const [key, { version, checksum, tombstone }] of this.#rows(partition, leaf, null, { damaged: () => {} })) {
         const { a, b } = itemOf(key, version, checksum, tombstone);
         for (const digests of [this.digests, this.tableDigests]) digests.change(partition, leaf, a, b, 0n, 0n);
       }
@@ -285,13 +287,13 @@ export class Versions {
    * The rows of a leaf, or of the whole partition, in the order of the table, tombstones too, from behind the key `after` on. To be ended in the turn
    * in which it was begun. A row that is missing among them is reported as damage.
    */
-  * rows(partition: number, leaf: number | null, after: Key | null): Generator<[Key, Row]> {
+  * rows(partition: number, leaf: number | null, after: Key | null, hooks?: Pick<WalkHooks, 'onCovered'>): Generator<[Key, Row]> {
     if (after !== null) {
       this.absence.checkLeaf(partition, this.digests.leafOf(slotOf(after)));
-      return yield* this.#rows(partition, leaf, after);
+      return yield* this.#rows(partition, leaf, after, hooks);
     }
     const sum = new RowSum();
-    for (const row of this.#rows(partition, leaf, null)) {
+    for (const row of this.#rows(partition, leaf, null, hooks)) {
       sum.add(...row);
       yield row;
     }
@@ -401,7 +403,7 @@ export class Versions {
     return rebuilt.leaves(0);
   }
 
-  #rows(partition: number, leaf: number | null, after: Key | null, damaged?: (at: Buffer) => void): Iterable<[Key, Row]> {
+  #rows(partition: number, leaf: number | null, after: Key | null, { damaged, onCovered }: WalkHooks = {}): Iterable<[Key, Row]> {
     const [fromSlot, toSlot] = leaf === null ? [0, slots] : this.digests.slotsOf(leaf);
     const from = after === null ? dataFrom(partition, fromSlot) : dataBehind(partition, slotOf(after), after);
     const keys: Key[] = [];
@@ -410,11 +412,11 @@ export class Versions {
       for (const key of this.overlay.keysOf(branch)) keys.push(key);
     }
     const onSuspect = damaged === undefined ? () => this.#verify(partition, leaf) : undefined;
-    return this.#walk(partition, from, dataFrom(partition, toSlot), keys, { damaged, onSuspect });
+    return this.#walk(partition, from, dataFrom(partition, toSlot), keys, { damaged, onCovered, onSuspect });
   }
 
   /** The rows between two table keys, where those keys of the overlay that belong there are among `candidates`, each perhaps more than once. Damaged rows are passed over. */
-  * #walk(partition: number, from: Buffer, to: Buffer, candidates: readonly Key[], { damaged, met, onSuspect }: WalkHooks): Generator<[Key, Row]> {
+  * #walk(partition: number, from: Buffer, to: Buffer, candidates: readonly Key[], { damaged, met, onCovered, onSuspect }: WalkHooks): Generator<[Key, Row]> {
     const fresh: { key: Key; at: string; row: Row }[] = [];
     // Strings, for a family may have a hundred thousand keys in the overlay.
     const [least, end] = [from.toString('latin1'), to.toString('latin1')];
@@ -432,7 +434,11 @@ export class Versions {
         if (each.row.version > 0) yield [each.key, each.row];
       }
       const covering = fresh[next];
-      if (covering?.key === key) continue;
+      if (covering?.key === key) {
+        const stored = onCovered && this.#decode(partition, key, value, () => {});
+        if (stored) onCovered(key, stored);
+        continue;
+      }
       if (damaged !== undefined && !isInPlace(at, this.#partitionOf)) damaged(at);
       else {
         const row = this.#decode(partition, key, value, damaged === undefined ? undefined : () => damaged(at));

@@ -10,6 +10,7 @@ import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
 import type { Put } from '../../runtime/runtime.ts';
 import { dueOf, placeOf } from '../history/due-queue.ts';
 import type { Mvcc } from '../history/mvcc.ts';
+import type { Row } from '../rows.ts';
 import type { Versions } from '../versions.ts';
 import type { BlockMarks } from './block-marks.ts';
 import { SortedRuns } from './sorted-runs.ts';
@@ -130,8 +131,11 @@ export class DeferredIndex {
   #read(): void {
     let rowsLeft = this.#rowsMax;
     for (const [partition, after] of this.#toRead) {
-      for (const [key, { version, value }] of this.#options.versions.rows(partition, null, after)) {
+      const add = (key: Key, { version, value }: Row): void => {
         if (!isReserved(key)) this.add(partition, key, version, value);
+      };
+      for (const [key, row] of this.#options.versions.rows(partition, null, after, { onCovered: add })) {
+        add(key, row);
         this.#toRead.set(partition, key);
         if (--rowsLeft <= 0) return;
       }

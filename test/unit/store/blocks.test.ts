@@ -191,6 +191,18 @@ describe('a block that is taken in', () => {
     expect([...store.past.due.places('', 2_000)].map(keyAt)).toEqual(['brief']);
   });
 
+  it('is indexed although its rows are being removed, because a crash brings them back', () => {
+    const first = open();
+    const rows = someRows(20);
+    take(first.store, rows);
+    first.runtime.settle();
+    const second = openStore(first.runtime.crash(0), { digestDepth: 2, checkpointSliceKeys: 1 });
+    for (const partition of all) second.store.versions.discard(partition, null, 100);
+    index(second);
+    const { store } = open(second.runtime.crash(0));
+    expect([stored(store), indexed(store)]).toEqual([rows, rows.map(([key]) => key).sort()]);
+  });
+
   it.each(['nothing', 'a crash', 'a corrupt run', 'a missing run'])(
     'is sorted on disk once its keys fill their memory, and indexed despite %s',
     (mishap) => {
@@ -274,6 +286,28 @@ describe('a block that is taken in', () => {
     });
     fc.assert(property, { numRuns: 60, seed: 1 });
   });
+});
+
+it('the first index has the rows that were being removed, wherever a crash interrupts its checkpoint', () => {
+  const rowCounts = new Set<number>();
+  for (let effects = 0; effects < 30; effects++) {
+    const { store, owner, runtime } = openStore(new MemoryDisk(), { digestDepth: 2 });
+    for (let i = 0; i < 8; i++) store.install(partitionOf(`k${i}`), `k${i}`, 10, value);
+    owner.commit('a', 11, 'x');
+    runtime.advance(2_000);
+    store.format.raise(3, () => {});
+    while (store.format.level < 3) runtime.step();
+    for (const partition of all) store.versions.discard(partition, null, 100);
+    expect(store.past.isIndexed).toBe(false);
+    store.past.tick();
+    runtime.crashAfter(effects, prefix(1));
+    runtime.advance(2_000);
+    const again = open(runtime.dead ? runtime.store : runtime.crash(0)).store;
+    again.past.tick();
+    expect(indexed(again)).toEqual(expect.arrayContaining(stored(again).map(([key]) => key)));
+    rowCounts.add(stored(again).length);
+  }
+  expect(rowCounts.size).toBeGreaterThan(1);
 });
 
 it('sorted runs return all strings in order, in bounded steps', () => {
