@@ -143,7 +143,7 @@ export class Absences {
     const fault = health.observedFaultOf(node);
     const others = topology.serving.filter((id) => id !== node);
     const sharedMs = this.#symptoms.sharedMs(others, fault);
-    const waitMs = Math.max(replaceAfterMs, isOutage(fault) ? 0 : delayedMsMin, shared.factor * sharedMs);
+    const waitMs = Math.max(this.#waitMs(fault), shared.factor * sharedMs);
     return Math.ceil(Math.max(this.#excusedMs(node), waitMs - this.#historyOf(node).bad.lengthMs));
   }
 
@@ -169,12 +169,12 @@ export class Absences {
   }
 
   #add(node: string, ms: number, fault: HealthFault | null): void {
-    const { health, replaceAfterMs } = this.#options;
+    const { health } = this.#options;
     if (this.#isCutOff) return;
     const history = this.#historyOf(node);
     const isUseless = health.isOwnFault(node, fault);
-    // With this limit, the period ends once the member was useful for half of the last `replaceAfterMs`.
-    const excessMs = Math.min(replaceAfterMs / 2, history.bad.excessMs + (isUseless ? ms : -ms));
+    // With this limit, the period ends once the member was useful for half of the wait.
+    const excessMs = Math.min(this.#waitMs(fault) / 2, history.bad.excessMs + (isUseless ? ms : -ms));
     history.bad = excessMs > 0 ? { lengthMs: history.bad.lengthMs + ms, excessMs } : none;
     if (isUseless && fault !== null) this.#symptoms.add(node, fault, history.bad.lengthMs);
     // A long flush is nobody's fault while all disks stall together, or while load explains it.
@@ -186,6 +186,10 @@ export class Absences {
     if (fault === null) history.provenMs += ms;
     else if (health.observedFaultOf(node) !== null) history.provenMs = 0;
     else history.provenMs = Math.max(0, history.provenMs - probation.delayCost * ms);
+  }
+
+  #waitMs(fault: HealthFault | null): number {
+    return Math.max(this.#options.replaceAfterMs, isOutage(fault) ? 0 : delayedMsMin);
   }
 
   #excusedMs(node: string): number {

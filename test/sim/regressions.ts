@@ -25,4 +25,6 @@ export const regressions: readonly Regression[] = [
   { seed: 900424, story: 'A simulated crash loop never restarted a removed node, which therefore could not learn of its removal.' },
   { seed: 900810, story: 'A broken link blocked a replica’s recovery, and the only node that reached a majority had no vote to recover.' },
   { seed: 900978, story: 'A vote loaded two cold rows in turn forever, because each displaced the other from the version cache.' },
+  { seed: 910143, story: 'A node indexed a copied partition while it discarded the rows, and a crash brought them back without index rows.' },
+  { seed: 910383, story: 'With a short replaceAfterMs, each timely heartbeat of a pausing node restarted the wait for its evacuation.' },
 ];

@@ -49,6 +49,15 @@ it.each(Object.entries(sicknesses))('an idle member with %s is evacuated until i
   expect(await failuresOf(run, { nodes: 4, healing: { replaceAfterMs: 6_000 } })).toEqual([]);
 });
 
+it('timely answers between pauses do not restart the wait, however short replaceAfterMs is', async () => {
+  const run = async (stage: Stage) => {
+    await stage.useOnly('n2');
+    stage.cluster.world.host('n1').stutter(600, 900);
+    await stage.inPhase('n1', 'released');
+  };
+  expect(await failuresOf(run, { nodes: 4, healing: { replaceAfterMs: 300 } })).toEqual([]);
+});
+
 it('a sick member in maintenance stays, is no spare, and holds back the restart of another', async () => {
   const run = async (stage: Stage) => {
     await stage.maintain('n1', 60_000);
