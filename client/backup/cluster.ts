@@ -2,7 +2,7 @@
 import { ask } from '../admin/ledger-request.ts';
 import { Access } from '../admin/access.ts';
 import { retryRequest } from '../admin/retry-request.ts';
-import { backupInquiry, statusOfMembers, type NodeStatus } from '../admin/status.ts';
+import { backupInquiry, statusInquiry, statusOfMembers, type NodeStatus } from '../admin/status.ts';
 import type { OperationOptions } from '../options.ts';
 import { momentOf, present, type Moment } from '../ranges/instant.ts';
 import { asking, type Page } from '../ranges/page-call.ts';
@@ -170,14 +170,11 @@ export class RawCluster {
   async hasLevel(wanted: number): Promise<boolean> {
     const beganMs = this.#router.nowMs();
     for (;;) {
-      const nodes = (await statusOfMembers(this.#router, this.options, backupInquiry)).filter(
-        ({ reachable }) => reachable,
-      );
+      const nodes = await this.status(Infinity, backupInquiry);
       if (nodes.some(({ level }) => (level?.cluster ?? 1) >= wanted)) return true;
       // A new cluster raises its level when all nodes have met.
       const isNew = nodes.some((node) => node['founded'] === false || node.level?.risesInMs === 0);
-      const waitMs = nodes.length === 0 ? this.calls.timeoutMs : isNew ? bootstrapMs : 0;
-      if (this.#router.nowMs() - beganMs >= waitMs) return false;
+      if (!isNew || this.#router.nowMs() - beganMs >= bootstrapMs) return false;
       await this.calls.pause(pollIntervalMs);
     }
   }
@@ -212,12 +209,16 @@ export class RawCluster {
       await this.calls.askAny(0, (request) => addNames([Tag.backupTaken, request, atMs], names), Tag.statusIs);
   }
 
-  /** Of the nodes that answer soon; at least one. */
-  async briefStatus(): Promise<NodeStatus[]> {
-    const { timeoutMs } = this.calls;
-    for (const untilMs = this.#router.nowMs() + timeoutMs; this.#router.nowMs() < untilMs;) {
-      const options = { ...this.options, timeoutMs: Math.min(timeoutMs, statusMs) };
-      const nodes = (await statusOfMembers(this.#router, options, backupInquiry)).filter(({ reachable }) => reachable);
+  briefStatus(): Promise<NodeStatus[]> {
+    return this.status(statusMs, backupInquiry);
+  }
+
+  /** Of the nodes that answer within `waitMs`. If none does, it asks again with more patience, until the timeout. */
+  async status(waitMs = Infinity, inquiry = statusInquiry): Promise<NodeStatus[]> {
+    for (const untilMs = this.#router.nowMs() + this.calls.timeoutMs; this.#router.nowMs() < untilMs; waitMs *= 2) {
+      const timeoutMs = Math.max(1, Math.floor(Math.min(waitMs, untilMs - this.#router.nowMs())));
+      const options = { ...this.options, timeoutMs };
+      const nodes = (await statusOfMembers(this.#router, options, inquiry)).filter(({ reachable }) => reachable);
       if (nodes.length > 0) return nodes;
       await this.calls.pause(pollIntervalMs);
     }
@@ -231,8 +232,7 @@ export class RawCluster {
 
   /** A cluster that has never had logins refuses requests for its users. */
   async mayHaveUsers(): Promise<boolean> {
-    const nodes = (await statusOfMembers(this.#router, this.options)).filter(({ reachable }) => reachable);
-    return nodes.length === 0 || nodes.some(({ access }) => access !== undefined);
+    return (await this.status()).some(({ access }) => access !== undefined);
   }
 
   async readAccess(): Promise<Uint8Array | 'none' | 'not-allowed'> {

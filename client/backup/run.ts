@@ -1,5 +1,4 @@
 /** Takes one backup, alone or in a series. `dtp backup` and `db.backup` share this. */
-import { statusOfMembers, type NodeStatus } from '../admin/status.ts';
 import { fetchMasterKeys } from '../config/key-source.ts';
 import { momentOf } from '../ranges/instant.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -209,13 +208,9 @@ async function checkInstant(folder: Folder, at: number | Date): Promise<void> {
 }
 
 /** Refuses a backup in plain text of a cluster in which a node encrypts its data, unless the user has asked for it. */
-async function checkEncryption({ calls: { router }, name }: RawCluster, { target, keyAdvice }: Job): Promise<void> {
+async function checkEncryption(cluster: RawCluster, { target, keyAdvice }: Job): Promise<void> {
   if (target.options.unencrypted === true || target.encrypts) return;
-  const answering = async (timeoutMs?: number): Promise<NodeStatus[]> =>
-    (await statusOfMembers(router, { timeoutMs, signal: target.signal })).filter(({ reachable }) => reachable);
-  let nodes = await answering(statusMs);
-  if (nodes.length === 0) nodes = await answering();
-  if (nodes.length === 0) throw new DtpError('unreachable', `No node of "${name}" answers.`);
+  const nodes = await cluster.until(target.signal).status(statusMs);
   if (nodes.every(({ encryption }) => encryption === undefined)) return;
-  throw new TargetFault('key', `"${name}" is encrypted, and there is no key for the backup. ${keyAdvice}`);
+  throw new TargetFault('key', `"${cluster.name}" is encrypted, and there is no key for the backup. ${keyAdvice}`);
 }

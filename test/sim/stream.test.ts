@@ -11,6 +11,7 @@ import { linesOf, startStream, stateOf } from '../unit/backup/stream-scene.ts';
 import { MemoryDisk } from './memory-folder.ts';
 
 const accounts = 12;
+const outage = new Error('the store is down');
 const jobs = queue<number>('jobs');
 
 it.each(seedsFor('streams under faults'))('every moment equals the snapshot of that moment: seed %i', async (seed) => {
@@ -25,7 +26,7 @@ it.each(seedsFor('streams under faults'))('every moment equals the snapshot of t
       let streaming = await startStream(raw, series, options);
       disk.onChange = async (path) => {
         await sleep(random.pick([0, 20, 300]));
-        if (path.endsWith('.changes') && random.chance(0.2)) throw new Error('the store is down');
+        if (path.endsWith('.changes') && random.chance(0.2)) throw outage;
       };
       const move = () => transfer(db, random.below(accounts), random.below(accounts), random.pick([7, 500]));
       const actions = [
@@ -51,7 +52,8 @@ it.each(seedsFor('streams under faults'))('every moment equals the snapshot of t
         await sleep(random.below(1_000));
         streaming = await startStream(raw, series, options);
         await sleep(random.below(2_000));
-        await streaming.backUpNow();
+        // A backup ends by storing the stream's changes, so the outage can fail it. Every moment must still be exact.
+        await streaming.backUpNow().catch((error: Error) => error === outage || Promise.reject(error));
       };
       cluster.chaos(seed % 2 === 0 ? 'normal' : 'heavy');
       await Promise.all([act(), act(), operate()]);
