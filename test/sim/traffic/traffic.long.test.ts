@@ -79,7 +79,7 @@ describe('a frozen node', () => {
     const writes = Promise.all(
       Array.from({ length: 600 }, async (_, i) =>
         db?.transaction((tx) => {
-          for (const side of ['left', 'right']) tx.set([side, i], i);
+          for (const side of ['left', 'middle', 'right']) tx.set([side, i], i);
         }),
       ),
     );
