@@ -9,7 +9,7 @@ import { waiting, type PeriodicRead } from '../store/cold-reads.ts';
 
 export interface LeftoversOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'tree' | 'versions' | 'full' | 'syncState' | 'cold'>;
+  readonly store: Pick<Store, 'tree' | 'versions' | 'full' | 'syncState' | 'cold' | 'blocks'>;
   readonly ledger: Pick<Ledger, 'histories' | 'enterDurably'>;
   readonly pacer: Pick<Pacer, 'hasForegroundWork' | 'whenFree' | 'spent'>;
   readonly after: (delayMs: number, action: () => void) => unknown;
@@ -73,6 +73,11 @@ export class Leftovers {
     for (const [partition, last] of this.#toDelete) {
       if (rows >= rowsMax || store.full) break;
       if (store.syncState.damaged.has(partition)) continue;
+      if (!store.blocks.isIndexed(partition)) {
+        // Nothing would remove index rows that are written after their data is gone.
+        store.blocks.flushIndex();
+        continue;
+      }
       const keys = this.#read(() => store.versions.discard(partition, last, rowsMax - rows));
       if (keys === waiting) break;
       rows += Math.max(1, keys.length);

@@ -46,7 +46,7 @@ const retryMs = { urgent: 1_000, failed: 3_000, idle: 65_000, refused: 900_000 }
 const unexplainedMs = 2_000;
 
 export async function checkLevel(cluster: RawCluster): Promise<void> {
-  // Without an answer, the level would seem too low.
+  // Nodes without a majority may not know the current level.
   await cluster.origin();
   if (await cluster.hasLevel(levelOfBackupRecord)) return;
   const advice = 'Upgrade all nodes, and run dtp upgrade --finish (with --data for an embedded database).';

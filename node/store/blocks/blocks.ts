@@ -145,6 +145,10 @@ export class Blocks {
   whenIndexed(action: () => void): void {
     if (this.marks.unindexed.size === 0) return action();
     this.#whenIndexed.push(action);
+    this.flushIndex();
+  }
+
+  flushIndex(): void {
     this.#index.flush();
   }
 

@@ -132,11 +132,12 @@ export class DeferredIndex {
     let rowsLeft = this.#rowsMax;
     for (const [partition, after] of this.#toRead) {
       const add = (key: Key, { version, value }: Row): void => {
-        if (!isReserved(key)) this.add(partition, key, version, value);
+        // The row that covers a stored one follows it, and its checkpoint adds it to the expiry queue.
+        if (!isReserved(key) && this.#toRead.get(partition) !== key) this.add(partition, key, version, value);
+        this.#toRead.set(partition, key);
       };
       for (const [key, row] of this.#options.versions.rows(partition, null, after, { onCovered: add })) {
         add(key, row);
-        this.#toRead.set(partition, key);
         if (--rowsLeft <= 0) return;
       }
       this.#toRead.delete(partition);

@@ -44,7 +44,7 @@ export class DueQueue {
   #active = new SortedStrings();
   #frozen = new SortedStrings();
   #over = new Set<string>();
-  /** Those of them that the running checkpoint deletes. */
+  /** What the running checkpoint deletes. An entry that became obsolete after its freeze is needed again after a crash. */
   #clearing = new Set<string>();
   /** Null until the table has been checked. Saves a node without expiring keys three cursors in every tick. */
   #isUsed: boolean | null = null;
@@ -65,8 +65,9 @@ export class DueQueue {
     this.onAdded(place, due);
   }
 
+  /** The running checkpoint replaces the entry's version. */
   remove(due: Due): void {
-    this.#over.add(placeOf(due));
+    this.#clearing.add(placeOf(due));
   }
 
   /** Whether a checkpoint is going to delete the entry. */
@@ -126,6 +127,8 @@ export class DueQueue {
 
   /** Called when the overlay is frozen. Returns how much work `write` will be. */
   freeze(): number {
+    this.#clearing = this.#over;
+    this.#over = new Set();
     this.#frozen = this.#active;
     this.#active = new SortedStrings();
     return workPerRow * this.#frozen.size;
@@ -137,8 +140,6 @@ export class DueQueue {
   }
 
   *clear(workPerStep: number): Generator<Step> {
-    this.#clearing = this.#over;
-    this.#over = new Set();
     yield* steps(this.#clearing, null, workPerStep);
     this.#clearing = new Set();
   }

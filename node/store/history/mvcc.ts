@@ -9,7 +9,7 @@ import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
 import type { Allocate, Log, Put } from '../../runtime/runtime.ts';
 import type { DirectoryFormat } from '../identity/directory-format.ts';
-import { bookkeepingPut, bookkeepingValue, dataBounds, metaKey, type Row } from '../rows.ts';
+import { bookkeepingPut, bookkeepingValue, dataBounds, metaKey } from '../rows.ts';
 import type { Entry, Head, SideWork, Step, StoreOptions, VersionListener } from '../types.ts';
 import type { Versions } from '../versions.ts';
 import { DeletedSpans } from './deleted-spans.ts';
@@ -227,32 +227,20 @@ export class Mvcc implements VersionListener {
   }
 
   #indexMore(): void {
-    const { versions } = this.#options;
-    const isRemoved = (key: Key): boolean => versions.overlay.get(key)?.version === 0;
     for (let rows = 0; rows < rowsPerTick && !this.isIndexed && this.filled < 1; rows += rowsPerSeek) {
       const { partition, after } = this.#progress as Progress;
       let next: Progress = { partition: partition + 1, after: null };
       const keys: Key[] = [];
-      const add = (key: Key, { version }: Row): void => {
+      for (const [key, { version }] of this.#options.versions.rows(partition, null, after)) {
+        if (isReserved(key)) continue;
         keys.push(key);
         this.newest = Math.max(this.newest, version);
         this.history.raiseFloor(version);
-      };
-      // A checkpoint stores the progress before it removes rows, so those need their index rows until then.
-      const onCovered = (key: Key, stored: Row): void => {
-        if (!isReserved(key) && isRemoved(key)) add(key, stored);
-      };
-      for (const [key, row] of versions.rows(partition, null, after, { onCovered })) {
-        if (isReserved(key)) continue;
-        add(key, row);
         if (++rows < rowsPerTick) continue;
         next = { partition, after: key };
         break;
       }
-      for (const key of keys) {
-        this.index.add(key);
-        if (isRemoved(key)) this.index.remove(key);
-      }
+      for (const key of keys) this.index.add(key);
       this.#progress = next;
     }
   }
@@ -262,7 +250,9 @@ export class Mvcc implements VersionListener {
     if (!this.isKept) return null;
     this.deleted.freeze();
     const work = this.history.freeze() + this.index.freeze() + this.due.freeze();
-    return { work, before: this.#before(this.#progress as Progress, allocate, sliceKeys), after: this.#after() };
+    const progress = this.#progress as Progress;
+    const earlier = this.#progressInTable ?? (this.#beganEmpty ? progress : { partition: 0, after: null });
+    return { work, before: this.#before(earlier, allocate, sliceKeys), after: this.#after(progress) };
   }
 
   *#before(progress: Progress, allocate: Allocate, sliceKeys: () => number): Generator<Step> {
@@ -278,8 +268,11 @@ export class Mvcc implements VersionListener {
     this.#progressInTable = progress;
   }
 
-  *#after(): Generator<Step> {
-    yield { puts: this.deleted.putsAfter(), work: 0 };
+  /** The scan has skipped the rows that this checkpoint removes, so its progress counts only once they are gone. */
+  *#after(progress: Progress): Generator<Step> {
+    const advance = progress === this.#progressInTable ? [] : this.#putsOf(progress);
+    yield { puts: [...this.deleted.putsAfter(), ...advance], work: 0 };
+    this.#progressInTable = progress;
     for (const part of [this.index, this.due, this.history]) yield* part.clear(this.#options.checkpointSliceKeys);
   }
 

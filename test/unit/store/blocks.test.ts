@@ -1,8 +1,9 @@
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { BlockReader, BlockWriter } from '../../../client/formats/blocks/block.ts';
 import { ExpiryKind, withExpiry } from '../../../client/wire/values/expiry.ts';
+import { Leftovers } from '../../../node/moves/leftovers.ts';
 import { SortedRuns } from '../../../node/store/blocks/sorted-runs.ts';
 import { slotOf } from '../../../node/store/hash.ts';
 import { keyAt } from '../../../node/store/history/due-queue.ts';
@@ -203,6 +204,23 @@ describe('a block that is taken in', () => {
     expect([stored(store), indexed(store)]).toEqual([rows, rows.map(([key]) => key).sort()]);
   });
 
+  it('leaves no index rows behind if its move is abandoned', () => {
+    const opened = open();
+    const { store, runtime } = opened;
+    take(store, someRows(20));
+    const leftovers = new Leftovers({
+      store,
+      topology: { full: { gone: [] }, partitionsWhere: () => all },
+      pacer: { whenFree: (action) => (action(), true), spent() {} },
+    });
+    for (let step = 0; step < 3; step++) {
+      leftovers.tick();
+      runtime.advance(2_000);
+    }
+    index(opened);
+    expect({ rows: stored(store), index: indexed(store) }).toEqual({ rows: [], index: [] });
+  });
+
   it.each(['nothing', 'a crash', 'a corrupt run', 'a missing run'])(
     'is sorted on disk once its keys fill their memory, and indexed despite %s',
     (mishap) => {
@@ -308,6 +326,29 @@ it('the first index has the rows that were being removed, wherever a crash inter
     rowCounts.add(stored(again).length);
   }
   expect(rowCounts.size).toBeGreaterThan(1);
+});
+
+it.each(['discarded', 'replaced'])('a crash restores the expiry of a row that was %s during a checkpoint', (how) => {
+  const queuedAfterCrash = new Set<string>();
+  for (let effects = 0; effects < 14; effects++) {
+    const { store, owner, runtime } = open();
+    store.install(partitionOf('brief'), 'brief', 5, withExpiry(value, ExpiryKind.at, 1_000));
+    runtime.advance(5_000);
+    owner.commit('a', 11, 'x');
+    // A checkpoint calls this right after its freeze.
+    vi.spyOn(owner, 'persist').mockImplementationOnce(() => {
+      if (how === 'discarded') store.versions.discard(partitionOf('brief'), null, 100);
+      else store.install(partitionOf('brief'), 'brief', 20, value);
+      for (const place of store.past.due.places('', 2_000)) store.past.due.confirm(place);
+      runtime.crashAfter(effects, prefix(1));
+      return [];
+    });
+    runtime.advance(5_000);
+    const again = open(runtime.dead ? runtime.store : runtime.crash(0)).store;
+    if (again.head('brief')?.version === 5)
+      queuedAfterCrash.add([...again.past.due.places('', 2_000)].map(keyAt).join());
+  }
+  expect([...queuedAfterCrash]).toEqual(['brief']);
 });
 
 it('sorted runs return all strings in order, in bounded steps', () => {

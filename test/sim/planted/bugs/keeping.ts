@@ -88,9 +88,9 @@ export const keepingBugs: readonly PlantedBug[] = [
       { module: past, find: 'this.index.write($keys)', replace: '[]' },
       {
         module: past,
-        find: 'after: this.$after()',
+        find: 'after: this.$after($progress)',
         replace:
-          'after: (function* (a: Iterable<Step>, b: Iterable<Step>) { yield* a; yield* b; })(this.index.write(1), this.$after())',
+          'after: (function* (a: Iterable<Step>, b: Iterable<Step>) { yield* a; yield* b; })(this.index.write(1), this.$after($progress))',
       },
     ],
   },
