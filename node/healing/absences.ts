@@ -58,8 +58,16 @@ interface BadPeriod {
 
 const none: BadPeriod = { lengthMs: 0, excessMs: 0 };
 
+/** The period ends once the member was useful for half of the last `waitMs`. */
+function extended(period: BadPeriod, ms: number, isUseless: boolean, waitMs: number): BadPeriod {
+  const excessMs = Math.min(waitMs / 2, period.excessMs + (isUseless ? ms : -ms));
+  return excessMs > 0 ? { lengthMs: period.lengthMs + ms, excessMs } : none;
+}
+
 interface History {
   bad: BadPeriod;
+  /** The same without outages, for the wait of `delayedMsMin`. With a shorter setting, one timely answer ends `bad`. */
+  delayed: BadPeriod;
   /** As it was when the last session ended. A member that is back within its grace period continues from there. */
   badBeforeAbsence: BadPeriod;
   provenMs: number;
@@ -110,7 +118,8 @@ export class Absences {
     this.#isCutOff = 2 * reached <= topology.serving.length;
     this.#symptoms.keepOnly(topology.serving);
     for (const member of topology.full?.members ?? [])
-      if (member.out !== undefined && this.backInMs(member) === 0) this.#historyOf(member.id).bad = none;
+      if (member.out !== undefined && this.backInMs(member) === 0)
+        Object.assign(this.#historyOf(member.id), { bad: none, delayed: none });
   }
 
   /** This node reaches no majority, so it cannot tell what the others are doing. */
@@ -128,7 +137,7 @@ export class Absences {
     );
     return {
       lost,
-      longLost: lost.filter((id) => this.#historyOf(id).bad.lengthMs >= (replaceZoneAfterMs || Infinity)),
+      longLost: lost.filter((id) => this.uselessForMs(id) >= (replaceZoneAfterMs || Infinity)),
       suspended: idsOf(
         ({ id, out: phase }) => phase === 'evacuating' && (replaceAfterMs === 0 || maintenance.remainingMs(id) > 0),
       ),
@@ -143,13 +152,14 @@ export class Absences {
     const fault = health.observedFaultOf(node);
     const others = topology.serving.filter((id) => id !== node);
     const sharedMs = this.#symptoms.sharedMs(others, fault);
-    const waitMs = Math.max(this.#waitMs(fault), shared.factor * sharedMs);
-    return Math.ceil(Math.max(this.#excusedMs(node), waitMs - this.#historyOf(node).bad.lengthMs));
+    const waitMs = Math.max(replaceAfterMs, isOutage(fault) ? 0 : delayedMsMin, shared.factor * sharedMs);
+    return Math.ceil(Math.max(this.#excusedMs(node), waitMs - this.uselessForMs(node)));
   }
 
   /** For how long the member has been useless most of the time. */
   uselessForMs(node: string): number {
-    return this.#historyOf(node).bad.lengthMs;
+    const { bad, delayed } = this.#historyOf(node);
+    return Math.max(bad.lengthMs, isOutage(this.#options.health.observedFaultOf(node)) ? 0 : delayed.lengthMs);
   }
 
   /** The time until a healthy member that is out counts as back. */
@@ -169,14 +179,13 @@ export class Absences {
   }
 
   #add(node: string, ms: number, fault: HealthFault | null): void {
-    const { health } = this.#options;
+    const { health, replaceAfterMs } = this.#options;
     if (this.#isCutOff) return;
     const history = this.#historyOf(node);
     const isUseless = health.isOwnFault(node, fault);
-    // With this limit, the period ends once the member was useful for half of the wait.
-    const excessMs = Math.min(this.#waitMs(fault) / 2, history.bad.excessMs + (isUseless ? ms : -ms));
-    history.bad = excessMs > 0 ? { lengthMs: history.bad.lengthMs + ms, excessMs } : none;
-    if (isUseless && fault !== null) this.#symptoms.add(node, fault, history.bad.lengthMs);
+    history.bad = extended(history.bad, ms, isUseless, replaceAfterMs);
+    if (!isOutage(fault)) history.delayed = extended(history.delayed, ms, isUseless, delayedMsMin);
+    if (isUseless && fault !== null) this.#symptoms.add(node, fault, this.uselessForMs(node));
     // A long flush is nobody's fault while all disks stall together, or while load explains it.
     const flushMs = health.flushMsOf(node) ?? 0;
     if (Number.isFinite(flushMs)) this.#symptoms.add(node, 'slow-disk', flushMs);
@@ -186,10 +195,6 @@ export class Absences {
     if (fault === null) history.provenMs += ms;
     else if (health.observedFaultOf(node) !== null) history.provenMs = 0;
     else history.provenMs = Math.max(0, history.provenMs - probation.delayCost * ms);
-  }
-
-  #waitMs(fault: HealthFault | null): number {
-    return Math.max(this.#options.replaceAfterMs, isOutage(fault) ? 0 : delayedMsMin);
   }
 
   #excusedMs(node: string): number {
@@ -202,6 +207,7 @@ export class Absences {
     if (history === undefined) {
       history = {
         bad: none,
+        delayed: none,
         badBeforeAbsence: none,
         provenMs: 0,
         restartDebtMs: 0,

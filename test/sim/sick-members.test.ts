@@ -58,6 +58,19 @@ it('timely answers between pauses do not restart the wait, however short replace
   expect(await failuresOf(run, { nodes: 4, healing: { replaceAfterMs: 300 } })).toEqual([]);
 });
 
+it('a short delay and a later short outage do not add up to an evacuation', async () => {
+  const run = async ({ cluster, sleep, view }: Stage) => {
+    const end = cluster.world.host('n1').stutter(600, 610);
+    await sleep(3_000);
+    end();
+    await sleep(1_500);
+    cluster.crash('n1', 500);
+    await sleep(3_000);
+    assert.equal(view().epoch, 1);
+  };
+  expect(await failuresOf(run, { nodes: 4, healing: { replaceAfterMs: 1_500 } })).toEqual([]);
+});
+
 it('a sick member in maintenance stays, is no spare, and holds back the restart of another', async () => {
   const run = async (stage: Stage) => {
     await stage.maintain('n1', 60_000);
