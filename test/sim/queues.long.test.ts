@@ -26,7 +26,9 @@ describe.each(Object.keys(layerWorkloads))('the workload %s', (workload) => {
   const { plans, covered } = coveringPlans(workload);
 
   it('meets every class of faults, except those of mixed releases', () => {
-    expect([...faults.keys()].filter((fault) => !covered.includes(fault))).toEqual(['exchange', 'exchange-killed']);
+    // A bulk load needs an empty cluster, which the writes of a burst would fill.
+    const absent = ['exchange', 'exchange-killed', ...(workload === 'loads' ? ['burst'] : [])];
+    expect([...faults.keys()].filter((fault) => !covered.includes(fault))).toEqual(absent);
   });
 
   it.each(plans)('holds with seed $seed', async (plan) => {
