@@ -109,7 +109,10 @@ export class Life {
   #hold(machine: Application, state: State): void {
     const { nowMs } = this.#site.store;
     if (machine.holding) machine.holding.toMs = nowMs;
-    state.held.push((machine.holding = { fromMs: nowMs, toMs: Infinity }));
+    // A database has its first state from the restore on, although an outage can delay the end of `open`.
+    const restored = machine.holding ? undefined : machine.messages.find((line) => line.includes(': Restored '));
+    const fromMs = restored ? nowMs - this.#site.world.nowMs + parseInt(restored) : nowMs;
+    state.held.push((machine.holding = { fromMs, toMs: Infinity }));
     machine.state = state;
   }
 
