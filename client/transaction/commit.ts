@@ -120,14 +120,20 @@ export class Commit implements Exchange {
 
   #route(avoid: Peer | null): void {
     this.#timer = null;
-    const reservation = this.#reservation?.serves(this.#order) === true ? this.#reservation : null;
     const pairRoute = this.#pairRoute;
     this.#hasPairRoute = pairRoute !== null;
     const pair = this.#router.pairAborts.isHigh ? null : pairRoute;
     const home = pair?.partition ?? this.#order.partitions[0] as number;
     const orderKey = onlyKeyWritten(this.#order);
     const ofEarlierWrite = this.#failures === 0 && !this.#wasRedirected ? this.#router.peerWithWriteOf(orderKey) : null;
-    const peer = reservation?.peer ?? ofEarlierWrite ?? this.#advisedCoordinator ?? this.#router.coordinatorFor(home, avoid, pair?.coordinators);
+    const usual = ofEarlierWrite ?? this.#advisedCoordinator ?? this.#router.coordinatorFor(home, avoid, pair?.coordinators);
+    // The other transactions have left an unhealthy node, so a reservation there would lose against them again and again.
+    if (this.#reservation?.peer.session?.isUnhealthy === true && usual?.session?.isUnhealthy === false) {
+      this.#reservation.giveUp();
+      this.#reservation = null;
+    }
+    const reservation = this.#reservation?.serves(this.#order) === true ? this.#reservation : null;
+    const peer = reservation?.peer ?? usual;
     if (peer === null) {
       this.#obstacle = 'unreachable';
       return this.#later(() => this.#route(null));

@@ -143,6 +143,26 @@ it('transactions that queue for a key leave a pausing coordinator with the new c
   });
 });
 
+it.each([
+  { runMs: 300, afterMs: 2_000 },
+  { runMs: 1_000, afterMs: 1_200 },
+])('a transaction of $runMs ms gives up its reservation on a pausing coordinator', async ({ runMs, afterMs }) => {
+  await simulate({ seed: 1 }, async ({ db, cluster, sleep }) => {
+    const increment = (ms: number) =>
+      db.transaction(async (tx) => {
+        const count = (await tx.get<number>('count')) ?? 0;
+        await sleep(ms);
+        tx.set('count', count + 1);
+      });
+    await sleep(1_000);
+    cluster.stutter('n1', 540, 600);
+    const slow = sleep(afterMs).then(() => increment(runMs));
+    const quick = Array.from({ length: 150 }, (_, i) => sleep(100 * i).then(() => increment(0)));
+    await Promise.all([slow, ...quick]);
+    expect(await db.get('count')).toBe(151);
+  });
+});
+
 it('requests that wait in the client leave a pausing node with the new calls', async () => {
   await simulate({ seed: 6 }, async ({ db, cluster, sleep }) => {
     await sleep(1_000);
