@@ -121,7 +121,7 @@ export class Answers {
 
   /** At least one row, or one leaf, and beyond what is no more work than was asked for, here or for the asker. */
   #onList(progress: PeerProgress, [, request, asked, after, until, bytesWanted]: List): Answer {
-    const { topology, store, collectedOf, pacer, nowMs, sizes: { rowsPerAnswer } = exchangeSizes } = this.#options;
+    const { topology, store, collectedOf, pacer, schedule, sizes: { rowsPerAnswer } = exchangeSizes } = this.#options;
     const leaves = askedLeaves.read(asked);
     const told: ToldLeaf[] = [];
     const news: (Key | Version | Value)[] = [];
@@ -163,13 +163,13 @@ export class Answers {
       bytes += rowBytes * recent.work;
       told.push([collectedOf(partition), shortLeaf(store.tree, partition, leaf, request), fingerprints?.met ?? null]);
     }
-    if (news.length > 0) progress.servedAtMs = nowMs();
+    schedule.served(progress, news);
     return [Tag.listed, request, toldLeaves.write(told), news, others, cutAt];
   }
 
   /** The first of the keys, as many as fit; none if the first is not here. */
   #onPull(progress: PeerProgress, [, request, keys, bytesWanted]: Pull): Answer {
-    const { store, pacer, nowMs } = this.#options;
+    const { store, pacer, schedule } = this.#options;
     const bytesMax = Math.min(bytesWanted, pacer.pieceBytes);
     const entries: (Key | Version | Value)[] = [];
     let bytes = 0;
@@ -180,7 +180,7 @@ export class Answers {
       entries.push(key, entry.version, entry.value);
       bytes += rowBytes + key.length + (entry.value?.length ?? 0);
     }
-    if (entries.length > 0) progress.servedAtMs = nowMs();
+    schedule.served(progress, entries);
     return [Tag.pulled, request, entries];
   }
 }

@@ -5,6 +5,7 @@
  * both agree. Repair should cost in proportion to the difference, so a node avoids comparing data that is about to
  * change: the node that has just started goes first, and a node that is being queried waits.
  */
+import type { Version } from '../../client/wire/messages/transaction.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { SyncState } from '../store/sync-state.ts';
@@ -29,6 +30,10 @@ const hesitationMs = 250;
 /** A peer that queried this node recently is about to change, so the exchange is deferred, up to a limit. */
 const quietMs = 300;
 const deferralMsMax = 10_000;
+/** A peer that has fetched values within this time is being repaired, so what differs in detail will soon be equal. */
+const servedMs = 1_000;
+/** The same for the values of a backlog. The peer's exchange can pass many leaves between two of them. */
+const backlogServedMs = 5_000;
 
 /** The state of anti-entropy between this node and one peer. */
 export interface PeerProgress {
@@ -55,6 +60,11 @@ export interface PeerProgress {
   /** When the peer last sent a request, and when it last fetched values. */
   askedAtMs: number;
   servedAtMs: number;
+  /**
+   * This node's newest version when the present series of exchanges began, and when the peer last fetched a version up
+   * to that one. Null after an agreement or a thorough exchange.
+   */
+  backlog: { readonly upTo: Version; servedAtMs: number } | null;
   /**
    * The peer is comparing all shared partitions and so far has found no difference that this node would not see itself.
    */
@@ -117,6 +127,7 @@ export class ExchangeSchedule {
         differing: 0,
         askedAtMs: Number.NEGATIVE_INFINITY,
         servedAtMs: Number.NEGATIVE_INFINITY,
+        backlog: null,
         isSeenWhole: false,
         pendingRequest: 0,
       });
@@ -157,6 +168,7 @@ export class ExchangeSchedule {
       waitMs: againAfterDifferenceMs,
       agreedAtMs: null,
       differing: 0,
+      backlog: null,
       askedAtMs: Number.NEGATIVE_INFINITY,
       pendingRequest: 0,
     });
@@ -208,7 +220,27 @@ export class ExchangeSchedule {
     );
   }
 
-  begun(progress: PeerProgress): void {
+  /** The peer has fetched these entries, a flat list of key, version, value. */
+  served(progress: PeerProgress, entries: readonly unknown[]): void {
+    if (entries.length === 0) return;
+    const { backlog } = progress;
+    progress.servedAtMs = this.#options.nowMs();
+    if (backlog !== null && entries.some((cell, i) => i % 3 === 1 && (cell as Version) <= backlog.upTo))
+      backlog.servedAtMs = progress.servedAtMs;
+  }
+
+  /**
+   * Whether to look also for missed versions that are older than others in their leaf. That waits until the cheap
+   * exchanges fetch nothing. Under load they always fetch a commit that is on its way, so only the backlog counts then.
+   */
+  isThorough({ isFruitless, servedAtMs, backlog }: PeerProgress): boolean {
+    const now = this.#options.nowMs();
+    if (isFruitless && now - servedAtMs >= servedMs) return true;
+    return backlog !== null && now - backlog.servedAtMs >= backlogServedMs;
+  }
+
+  begun(progress: PeerProgress, newest: Version): void {
+    progress.backlog ??= { upTo: newest, servedAtMs: this.#options.nowMs() };
     progress.isHurried = false;
     if (progress.recheckAtMs === null || this.#options.nowMs() < progress.recheckAtMs) return;
     progress.recheckAtMs = null;
@@ -218,6 +250,7 @@ export class ExchangeSchedule {
   ended(progress: PeerProgress, { behind, gained, isPeerBusy }: ExchangeResult): void {
     const { nowMs, intervalMs } = this.#options;
     const now = nowMs();
+    if (!isPeerBusy && this.isThorough(progress)) progress.backlog = null;
     progress.differing = behind;
     progress.isFruitless = gained === 0 && !isPeerBusy;
     progress.isFirst &&= isPeerBusy;
@@ -243,6 +276,7 @@ export class ExchangeSchedule {
     const now = nowMs();
     Object.assign(progress, {
       agreedAtMs: now,
+      backlog: null,
       differing: 0,
       isFruitless: false,
       waitMs: againAfterDifferenceMs,

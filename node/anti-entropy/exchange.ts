@@ -51,8 +51,6 @@ export interface ExchangeOptions {
   readonly queueMs?: (peer: string) => number;
 }
 
-/** A peer that took values lately is being healed: what differs in detail will differ no more. */
-const servedMs = 1_000;
 /** Healing of more keys than this is told in the log. */
 const keysWorthTelling = 1_000;
 
@@ -268,7 +266,7 @@ export class Exchange {
     const { nowMs, missedSince, passed, store: { past: { newest } } } = this.#options;
     const { peer, shared, isFirst } = progress;
     const gone: number[] = [];
-    if (errand === null) this.#schedule.begun(progress);
+    if (errand === null) this.#schedule.begun(progress, newest);
     const walk = new Walk({
       ...this.#options, peer, ordinal: ++this.#counters.exchanges, shared, outOfSync: this.#schedule.outOfSync(progress),
       since: isFirst && missedSince > 0 ? missedSince : null,
@@ -302,7 +300,7 @@ export class Exchange {
     const { progress, walk } = current;
     const isOutOfSync = current.errand !== null || this.#schedule.outOfSync(progress).length > 0;
     if (walk.isPeerBusy && !isOutOfSync) return this.#end(current);
-    const isThorough = isOutOfSync || (progress.isFruitless && nowMs() - progress.servedAtMs >= servedMs);
+    const isThorough = isOutOfSync || this.#schedule.isThorough(progress);
     const atMost = this.#pace.pieceBytes(progress.peer, pacer.pieceBytes);
     const question = walk.question(++this.#lastRequest, isThorough, atMost, () => this.#ask(current));
     if (question === waiting) return;

@@ -6,7 +6,7 @@
  * doubtful. The scan is then repeated at the same timestamp, and requests the tombstones of those keys.
  */
 import { RowReader, type PackedRows } from '../../client/wire/messages/packed-rows.ts';
-import type { Key } from '../../client/wire/messages/transaction.ts';
+import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import type { Page } from '../store/history/page.ts';
 
 /** `pages` is by node. Keys beyond the end of any page are not merged, so they are not doubtful. */
@@ -26,6 +26,25 @@ export function doubtfulKeys(
     }
   }
   return [...doubtful];
+}
+
+/** Each node that has a value for which another has a newer tombstone, with those tombstones as for a repair message. */
+export function* missedDeletions(
+  pages: ReadonlyMap<string, Page<PackedRows>>,
+): Generator<[node: string, entries: (Key | Version | null)[]]> {
+  const deletedAt = new Map<Key, Version>();
+  for (const { rows } of pages.values()) {
+    for (const row = new RowReader(rows); row.hasRow; row.advance())
+      if (row.bareCell === null) deletedAt.set(row.key, Math.max(row.version, deletedAt.get(row.key) ?? 0));
+  }
+  for (const [node, { rows }] of pages) {
+    const entries: (Key | Version | null)[] = [];
+    for (const row = new RowReader(rows); row.hasRow; row.advance()) {
+      const version = deletedAt.get(row.key) ?? 0;
+      if (row.bareCell !== null && row.version < version) entries.push(row.key, version, null);
+    }
+    if (entries.length > 0) yield [node, entries];
+  }
 }
 
 /** The keys that have a value below the version in `theirs`, and no row in `ours`. */

@@ -27,7 +27,7 @@ import { membersOf, type Group, type Topology } from '../membership/topology.ts'
 import type { Page, PageWanted } from '../store/history/page.ts';
 import { cover, groupsIn } from './cover.ts';
 import { mergePacked } from './merge.ts';
-import { doubtfulKeys } from './omitted-tombstones.ts';
+import { doubtfulKeys, missedDeletions } from './omitted-tombstones.ts';
 
 export interface ScansOptions {
   readonly topology: Topology;
@@ -324,6 +324,7 @@ export class Scans {
     invariant(this.#rounds.has(round.request), 'a page comes from a scan that has ended', round.request);
     this.#rounds.delete(round.request);
     if (answers.some((answer) => answer.at !== at)) return this.#begin(wanted, at, false, true);
+    if (wanted.tombstonesOf?.length) this.#repair(round);
     const doubtful = answers.some(({ omittedUpTo }) => omittedUpTo !== 0) ? this.#doubtfulIn(round) : [];
     if (doubtful.length > 0) {
       // If other keys are doubtful the second time, the third request is for all tombstones.
@@ -335,13 +336,19 @@ export class Scans {
     else wanted.done(page, at, wanted.ownPartitions && digestsIn(round));
   }
 
-  #doubtfulIn({ wanted, answers }: Round): Key[] {
+  /** This is not paced: until an exchange gets there, each missed deletion would cost every list further scans. */
+  #repair(round: Round): void {
+    for (const [node, entries] of missedDeletions(pagesIn(round)))
+      this.#options.outbox.send(node, [Tag.repair, entries]);
+  }
+
+  #doubtfulIn(round: Round): Key[] {
     const { topology } = this.#options;
-    const pages = new Map([...answers].filter((each): each is [string, Answer] => typeof each[1] === 'object'));
+    const { wanted } = round;
     const isReplica = (node: string, key: Key): boolean =>
       topology.groupOf(topology.partitionOf(key)).members.includes(node);
     const requested = new Set(wanted.tombstonesOf);
-    return doubtfulKeys(pages, wanted.isReverse, isReplica).filter((key) => !requested.has(key));
+    return doubtfulKeys(pagesIn(round), wanted.isReverse, isReplica).filter((key) => !requested.has(key));
   }
 
   #fail({ request, wanted }: Round, code: ErrorCode, why: string): void {
@@ -360,6 +367,10 @@ function speaksFor(answer: Answer | string | undefined, partition: number): bool
 
 function digestsIn({ answers }: Round): ReplicaDigests {
   return new Map([...answers].map(([node, answer]) => [node, typeof answer === 'object' ? answer.digests : []]));
+}
+
+function pagesIn({ answers }: Round): Map<string, Answer> {
+  return new Map([...answers].filter((each): each is [string, Answer] => typeof each[1] === 'object'));
 }
 
 function answersOf({ answers }: Round): Answer[] {
