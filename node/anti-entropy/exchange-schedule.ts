@@ -32,7 +32,7 @@ const quietMs = 300;
 const deferralMsMax = 10_000;
 /** A peer that has fetched values within this time is being repaired, so what differs in detail will soon be equal. */
 const servedMs = 1_000;
-/** The same for the values of a backlog. The peer's exchange can pass many leaves between two of them. */
+/** Exchanges become thorough once the peer has fetched no version up to `backlog.upTo` for this long. */
 const backlogServedMs = 5_000;
 
 /** The state of anti-entropy between this node and one peer. */
@@ -233,10 +233,16 @@ export class ExchangeSchedule {
    * Whether to look also for missed versions that are older than others in their leaf. That waits until the cheap
    * exchanges fetch nothing. Under load they always fetch a commit that is on its way, so only the backlog counts then.
    */
-  isThorough({ isFruitless, servedAtMs, backlog }: PeerProgress): boolean {
-    const now = this.#options.nowMs();
-    if (isFruitless && now - servedAtMs >= servedMs) return true;
-    return backlog !== null && now - backlog.servedAtMs >= backlogServedMs;
+  isThorough(progress: PeerProgress): boolean {
+    const { backlog } = progress;
+    return (
+      this.isQuiet(progress) || (backlog !== null && this.#options.nowMs() - backlog.servedAtMs >= backlogServedMs)
+    );
+  }
+
+  /** Whether neither side has lately fetched anything from the other. */
+  isQuiet({ isFruitless, servedAtMs }: PeerProgress): boolean {
+    return isFruitless && this.#options.nowMs() - servedAtMs >= servedMs;
   }
 
   begun(progress: PeerProgress, newest: Version): void {

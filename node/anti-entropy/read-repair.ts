@@ -1,6 +1,7 @@
 /**
  * Read repair: a replica that answers a read with an older version than the others is sent the newer one at once,
- * without an exchange. It is skipped under load, because the next exchange finds the same difference.
+ * without an exchange. It is skipped under load, because the next exchange finds the same difference. Scans send
+ * their repairs themselves, also under load (node/ranges/scans.ts).
  */
 import type { Repair } from '../../client/wire/messages/messages.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';

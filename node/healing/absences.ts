@@ -66,7 +66,7 @@ function extended(period: BadPeriod, ms: number, isUseless: boolean, waitMs: num
 
 interface History {
   bad: BadPeriod;
-  /** The same without outages, for the wait of `delayedMsMin`. With a shorter setting, one timely answer ends `bad`. */
+  /** The same without outages, for the wait of `delayedMsMin`. With a shorter `replaceAfterMs`, one timely answer ends `bad`. */
   delayed: BadPeriod;
   /** As it was when the last session ended. A member that is back within its grace period continues from there. */
   badBeforeAbsence: BadPeriod;

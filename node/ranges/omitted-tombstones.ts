@@ -28,7 +28,7 @@ export function doubtfulKeys(
   return [...doubtful];
 }
 
-/** Each node that has a value for which another has a newer tombstone, with those tombstones as for a repair message. */
+/** For each node, the tombstones of others that are newer than its values, as a flat list of key, version, null. */
 export function* missedDeletions(
   pages: ReadonlyMap<string, Page<PackedRows>>,
 ): Generator<[node: string, entries: (Key | Version | null)[]]> {
