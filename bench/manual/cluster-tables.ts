@@ -67,7 +67,7 @@ export const stores: Table<Report> = {
     {
       name: 'stores',
       command:
-        'figures --headline --target dtp,etcd,zookeeper,redis --rounds 5 --seconds 1 --warm-seconds 6 --steady-seconds 10',
+        'figures --headline --target dtp,etcd,zookeeper,redis --rounds 5 --seconds 1 --warm-seconds 6 --steady-seconds 40',
       trial: '--rounds 1 --keys 200 --warm-seconds 0 --steady-seconds 0',
       seconds: 370,
     },
@@ -129,7 +129,7 @@ export const orderEntry: Table<OrderEntryReport> = {
   sections: [
     {
       name: 'order-entry',
-      command: 'order-entry --rounds 4 --seconds 4 --warm-up 30 --steady-seconds 12',
+      command: 'order-entry --rounds 4 --seconds 4 --warm-up 30 --steady-seconds 40',
       trial: '--rounds 1 --seconds 2 --warm-up 0 --steady-seconds 1 --items 200 --warehouses 1 --callers 4',
       seconds: 330,
     },
@@ -147,7 +147,7 @@ export const growth: Table<{ results: GrowthFigures[] }> = {
     {
       name: 'growth',
       command:
-        'growth --workload transfer --load proportional --proportional-callers 192 --warm-seconds 8 --steady-seconds 10',
+        'growth --workload transfer --load proportional --proportional-callers 192 --warm-seconds 8 --steady-seconds 40',
       trial: '--turns 1 --turn-seconds 1 --proportional-callers 6 --keys 500 --warm-seconds 0 --steady-seconds 1',
       seconds: 110,
     },

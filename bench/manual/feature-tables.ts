@@ -3,7 +3,7 @@ import type { Rate } from '../embedded/measure.ts';
 import type { Turn } from '../workflows/command.ts';
 import { distinct, markdownTable, spread, spreadIn, type Table } from './section.ts';
 
-const embeddedOptions = '--warm-up-seconds 3 --steady-seconds 5';
+const embeddedOptions = '--warm-up-seconds 3 --steady-seconds 40';
 const embeddedTrial = '--keys 100 --callers 1 --rounds 1 --warm-up-seconds 1 --steady-seconds 0';
 
 export const embedded: Table<{ results: { rates: Rate[] } }> = {
@@ -38,7 +38,7 @@ export const queues: Table<{ results: { rates: [string[][]] } }> = {
   sections: [
     {
       name: 'queues',
-      command: 'queues --workers 64 --jobs 8000 --steady-seconds 10',
+      command: 'queues --workers 64 --jobs 8000 --steady-seconds 40',
       trial: '--jobs 2000 --rounds 1 --steady-seconds 0',
       seconds: 120,
     },
@@ -61,7 +61,7 @@ export const workflows: Table<{ results: { name: string; callers: number; turns:
   sections: [
     {
       name: 'workflows',
-      command: 'workflows --runs 128 --steady-seconds 12',
+      command: 'workflows --runs 128 --steady-seconds 40',
       trial: '--runs 10 --rounds 2 --steady-seconds 1',
       seconds: 90,
     },
@@ -84,7 +84,7 @@ export const joins: Table<{ comparisons: [Record<'rates' | 'processorUs', Record
   sections: [
     {
       name: 'joins',
-      command: 'participants --callers 16 --rounds 3 --deaths 0 --steady-seconds 6',
+      command: 'participants --callers 16 --rounds 3 --deaths 0 --steady-seconds 40',
       trial: '--turn-ms 100 --rounds 1 --steady-seconds 0',
       seconds: 70,
     },
@@ -101,7 +101,7 @@ export const encryption: Table<{ results: string[][] }> = {
   sections: [
     {
       name: 'encryption',
-      command: 'encryption --row put get list-family --keys 10000 --rounds 3 --steady-seconds 6',
+      command: 'encryption --row put get list-family --keys 10000 --rounds 3 --steady-seconds 40',
       trial: '--keys 3000 --calls 4000 --rounds 1 --steady-seconds 1',
       seconds: 60,
     },

@@ -39,7 +39,7 @@ export const realOverload: Table<Report> = {
   name: 'real-overload',
   sections: ['real', 'etcd'].map((part) => ({
     name: `overload-${part}`,
-    command: `overload --part ${part} --percent 300,300 --steady-seconds 15`,
+    command: `overload --part ${part} --percent 300,300 --steady-seconds 40`,
     trial: '--percent 300 --steady-seconds 1',
     seconds: 90,
   })),

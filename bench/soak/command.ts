@@ -69,5 +69,5 @@ export function registerSoak(command: Command): void {
   benchmark(command, 'soak', measure)
     .description('order entry with jobs, workflows and a continuous backup, through kills, bursts and a sick node')
     .option('--minutes <n>', 'length of the load', whole(1, 600), fullMinutes)
-    .option('--rate <n>', 'calls that begin each second', whole(10, 10_000), 40);
+    .option('--rate <n>', 'calls that begin each second', whole(10, 10_000), 20);
 }

@@ -25,7 +25,7 @@ export const backupEveryUnits = 6.05;
 /** By then the caches and the history are full, and the first tombstones have been collected. */
 const warmUpUnits = 7;
 const windowUnits = 5;
-const burstFactor = 5;
+const burstFactor = 10;
 
 /** n3 and worker1 are never killed, so a leak has the whole run to show. */
 const disturbances: readonly { at: number; name: string; cause: (soak: Soak) => Promise<void> }[] = [
