@@ -1,6 +1,6 @@
 /**
- * The parts of `npm run test:long`: slow tests, and tests that find more with more inputs. Each part takes at most half
- * an hour on two cores and can be run by name.
+ * The parts of `npm run test:long`: slow tests, and tests that find more with more inputs. Each part can be run by
+ * name.
  *
  * Files named `*.long.test.ts` run only here. Files that import test/effort.ts also run in CI, and try more
  * inputs here.
