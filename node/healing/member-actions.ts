@@ -38,6 +38,8 @@ const cutOff: State = { state: 'waiting', obstacle: 'the members that are up are
 export class MemberActions {
   readonly #options: MemberActionsOptions;
   #actions = new Map<string, HealingAction>();
+  /** The members with an unfinished return. While one is unhealthy, its action is a pending evacuation instead. */
+  readonly #returning = new Set<string>();
   /** When this node first saw the current goal, and the moves that were left then. */
   #start: { readonly moves: number; readonly left: number; readonly atMs: number } | null = null;
   readonly #stalledAtMs = new Map<string, number>();
@@ -63,6 +65,8 @@ export class MemberActions {
       const last = before.get(member.id);
       const lacking = health.isHealthy(member.id) ? withheldFrom(member.id, withheld.get(member.id), situation) : null;
       const described = lacking ?? this.#describe(member, view, situation, obstacles.get(member.id), last);
+      if (described === null || described.state === 'done') this.#returning.delete(member.id);
+      else if (described.kind === 'return') this.#returning.add(member.id);
       if (described === null) continue;
       const { kind, state } = described;
       const isSame = last?.kind === kind && last.state === state;
@@ -95,7 +99,7 @@ export class MemberActions {
       return { kind: 'evacuate', ...this.#progress(id, situation, situation?.partitionsOf(id) ?? []) };
     }
     if (out !== undefined) return { kind: 'return', ...this.#pendingReturn(member, situation, obstacle) };
-    const wasReturning = last?.kind === 'return' && last.state !== 'done';
+    const wasReturning = this.#returning.has(id);
     const awaited = wasReturning || view.change?.healing?.returning.includes(id) ? partitionsAwaitedBy(id, view) : [];
     if (awaited.length > 0) return { kind: 'return', ...this.#progress(id, situation, awaited) };
     const isRecent = last?.kind === 'return' && Math.abs(wallMs() - last.since) < doneShownMs;

@@ -1,0 +1,23 @@
+import { expect, it } from 'vitest';
+import { MemberActions } from '../../../node/healing/member-actions.ts';
+import { simulate } from '../../../node/testing/index.ts';
+
+it('reports the end of a return although the member was unhealthy for a moment', () =>
+  simulate({ seed: 1 }, async ({ db }) => {
+    const { view } = await db.members();
+    let isLate = false;
+    const actions = new MemberActions({
+      health: { isHealthy: (id) => id !== 'n2' || !isLate, faultOf: () => null },
+      absences: { backInMs: () => 1, lostInMs: () => 1, isCutOff: true },
+      maintenance: { remainingMs: () => 0 },
+      wallMs: () => 0,
+      nowMs: () => 0,
+    });
+    const statesIn = (each) => actions.update(each, null, new Map()).map(({ kind, state }) => `${kind} ${state}`);
+    const members = view.members.map((member) => (member.id === 'n2' ? { ...member, out: 'evacuating' } : member));
+    expect(statesIn({ ...view, members })).toEqual(['return waiting']);
+    isLate = true;
+    expect(statesIn(view)).toEqual(['evacuate waiting']);
+    isLate = false;
+    expect(statesIn(view)).toEqual(['return done']);
+  }));
