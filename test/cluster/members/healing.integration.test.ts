@@ -11,7 +11,9 @@ import { Transfers } from './transfers.ts';
 const makeCluster = useClusters();
 
 it('five nodes lose two machines in turn and no write, and both return to their shares', async () => {
-  const cluster = await makeCluster({ nodes: 5, config });
+  // On a busy machine, a process that has just started lags for some seconds. A shorter wait would evacuate it again.
+  const healing = { ...config.healing, replaceAfterMs: 15_000 };
+  const cluster = await makeCluster({ nodes: 5, config: { ...config, healing } });
   const dtp = (line: string, ...more: string[]) => cluster.dtp(...line.split(' '), ...more);
   await cluster.start();
   await using db = await connect({ nodes: cluster.urls });
