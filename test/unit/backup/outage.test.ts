@@ -8,7 +8,7 @@ import { jobFor, linesOf } from './stream-scene.ts';
 it('a backup waits for a node that restarts', () =>
   inCluster(async ({ db, raw, cluster, sleep }) => {
     await db.set('a', 1);
-    await cluster.crash('n1');
+    cluster.crash('n1');
     const [{ backup }, mayHaveUsers] = await Promise.all([
       addToSeries(jobFor(raw, new MemoryDisk().folder('series')), {}),
       raw.mayHaveUsers(),
@@ -20,6 +20,6 @@ it('a backup waits for a node that restarts', () =>
 it('an outage is not mistaken for a low feature level', () =>
   inCluster(async ({ db, raw, cluster }) => {
     await db.set('a', 1);
-    await cluster.crash('n1');
+    cluster.crash('n1');
     await expect(raw.hasBlocks()).rejects.toMatchObject({ code: 'unreachable' });
   }));
