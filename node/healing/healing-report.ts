@@ -42,6 +42,9 @@ export class HealingReport {
       // Every restart of a node causes a wait, which is not worth an entry.
       const current = action.state === 'waiting' ? last : action;
       if (current !== undefined) this.#states.set(name, current);
+      // A returning member that is unhealthy for a moment shows as a waiting evacuation, but its return goes on.
+      const paused = action.kind === 'evacuate' && action.state === 'waiting' && before.get(`return ${action.node}`);
+      if (paused && paused.state !== 'done') this.#states.set(`return ${action.node}`, paused);
       if (current !== last && this.#isNews(action, last)) this.#record(action);
     }
   }

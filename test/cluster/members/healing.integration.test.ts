@@ -51,7 +51,12 @@ it('five nodes lose two machines in turn and no write, and both return to their 
   await transfers.check(db);
   expect(await db.getMany(doomed)).toEqual(doomed.map(() => undefined));
   const { stdout } = await dtp('audit --action self-heal --node n1');
-  expect(stdout.match(/\w+ +kind=\w+(?= member=n2 state=(running|done))/g)).toEqual(
-    ['evacuate', 'return'].flatMap((kind) => [`requested  kind=${kind}`, `done  kind=${kind}`]),
-  );
+  const entries = stdout.match(/\w+ +kind=\w+(?= member=n2 state=)/g);
+  // A node that lags for five seconds blocks a move. The log then has that failure, and the request that resumes it.
+  const isInterruption = (entry: string, i: number) =>
+    entry.startsWith('failed') || (entries[i - 1]?.startsWith('failed') && entries.indexOf(entry) < i);
+  expect(
+    entries.filter((entry, i) => !isInterruption(entry, i)),
+    stdout,
+  ).toEqual(['evacuate', 'return'].flatMap((kind) => [`requested  kind=${kind}`, `done  kind=${kind}`]));
 });

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { HealingReport } from '../../../node/healing/healing-report.ts';
 import { MemberActions } from '../../../node/healing/member-actions.ts';
 import { simulate } from '../../../node/testing/index.ts';
 
@@ -21,3 +22,18 @@ it('reports the end of a return although the member was unhealthy for a moment',
     isLate = false;
     expect(statesIn(view)).toEqual(['return done']);
   }));
+
+it.each([
+  ['return running, evacuate waiting, evacuate waiting, return running, return done', 'requested done'],
+  ['return running, evacuate waiting, return done', 'requested done'],
+  ['return running, evacuate waiting, evacuate running, return running', 'requested requested requested'],
+])('%s is recorded as: %s', (steps, expected) => {
+  const [source, outcomes] = [{ healingActions: [] }, []];
+  const auditLog = { record: ({ outcome }) => outcomes.push(outcome) };
+  const report = new HealingReport({ sources: [source], startedAt: 0, log: { info() {}, warn() {} }, auditLog });
+  for (const [kind, state] of steps.split(', ').map((step) => step.split(' '))) {
+    source.healingActions = [{ kind, node: 'n2', state, since: 1 }];
+    report.tick();
+  }
+  expect(outcomes.join(' ')).toBe(expected);
+});
