@@ -126,11 +126,12 @@ export class Answers {
     const told: ToldLeaf[] = [];
     const news: (Key | Version | Value)[] = [];
     const others: (Key | Version | number)[] = [];
-    const bytesMax = Math.min(bytesWanted, pacer.pieceBytes);
     let bytes = 0;
     let rows = 0;
+    // Rows that are read but not sent cost this node time, and cost the link and the asker nothing.
+    let unsentRows = 0;
     let cutAt: Key | null = null;
-    const isFull = (): boolean => bytes >= bytesMax || rows >= rowsPerAnswer;
+    const isFull = (): boolean => bytes >= pacer.pieceBytes || bytes - rowBytes * unsentRows >= bytesWanted || rows >= rowsPerAnswer;
     for (const [i, [partition, leaf, above, have]] of leaves.entries()) {
       if (cutAt !== null || isFull()) break;
       if (!topology.vouchesFor(partition) || leaf >= store.tree.leavesPerPartition) {
@@ -157,9 +158,10 @@ export class Answers {
         } else if (fingerprints?.meets(key, row) === false) {
           others.push(key, row.version, row.checksum);
           bytes += key.length;
-        }
+        } else unsentRows++;
       }
       rows += recent.work;
+      unsentRows += recent.work;
       bytes += rowBytes * recent.work;
       told.push([collectedOf(partition), shortLeaf(store.tree, partition, leaf, request), fingerprints?.met ?? null]);
     }

@@ -31,6 +31,8 @@ export interface WalkOptions {
   readonly ordinal: number;
   readonly topology: Topology;
   readonly store: Pick<Store, 'tree' | 'rows' | 'head' | 'versions' | 'install' | 'cold'>;
+  /** Limits the rows that one question reads. A slow link does not, because a row adds only a fingerprint to the question. */
+  readonly pacer?: { readonly pieceBytes: number };
   /** Partitions that both sides keep, in order. */
   readonly shared: readonly number[];
   /** Those of them that are out of sync here: they are compared even if the peer's block looks equal, and each difference by name. */
@@ -259,7 +261,7 @@ export class Walk {
     const leaves: AskedLeaf[] = [];
     const after = this.#leaves[0]?.after ?? null;
     let until: Key | null = null;
-    let rowsLeft = Math.min(rowsPerQuestion, Math.ceil(atMost / rowBytes));
+    let rowsLeft = Math.min(rowsPerQuestion, Math.ceil((this.#options.pacer?.pieceBytes ?? atMost) / rowBytes));
     this.#asked = [];
     while (this.#asked.length < Math.min(this.#leaves.length, leavesMax) && rowsLeft > 0 && until === null) {
       const leaf = this.#leaves[this.#asked.length] as Leaf;
@@ -305,8 +307,10 @@ export class Walk {
       open.collected = Math.min(open.collected, collected);
       if (met !== null) this.#tellVanished(leaf.partition, collected, piece, met, named, end);
       const after = end ?? piece.until;
-      if (after !== null) rest.unshift({ ...leaf, after });
-      else this.#endOf(leaf, piece, digest, request);
+      // A family is one leaf, however large, and often differs only by a commit in flight. Its other rows need no reading then.
+      const isSame = sameBytes(shortLeaf(this.#options.store.tree, leaf.partition, leaf.leaf, request), digest);
+      if (after !== null && !isSame) rest.unshift({ ...leaf, after });
+      else this.#endOf(leaf, piece, isSame);
     }
     this.#leaves.unshift(...rest);
   }
@@ -320,10 +324,9 @@ export class Walk {
     else if (version === head?.version && checksum !== head.checksum) conflicting(key, version);
   }
 
-  #endOf(leaf: Leaf, { above }: Piece, digest: Uint8Array, salt: number): void {
-    const { tree, versions } = this.#options.store;
+  #endOf(leaf: Leaf, { above }: Piece, isSame: boolean): void {
+    const { versions } = this.#options.store;
     const hadNothing = above === 0 && leaf.after === null && versions.tombstones.collected(leaf.partition) === 0;
-    const isSame = sameBytes(shortLeaf(tree, leaf.partition, leaf.leaf, salt), digest);
     if (leaf.isThorough && !isSame && this.#wanted.length === 0) this.#options.suspect(leaf.partition, leaf.leaf);
     if (leaf.isThorough || hadNothing || isSame) this.#finished.push(leaf.partition);
     else this.#again.push({ ...leaf, after: null, isThorough: true });

@@ -40,6 +40,8 @@ const coldRowsMax = 256;
 /** Of those under suspicion: to have missed something is no damage, and a node that catches up is to go on with that. */
 const suspectsPerTick = 2;
 const suspectsMax = 256;
+/** A replica that lags under load suspects its busy families all the time. A large branch that was intact is trusted for a while. */
+const trust = { rowsMin: 256, msPerRow: 100 } as const;
 /** On a table that is not in memory, a pass takes longer instead of more of the disk: a fifteenth of a small cloud volume. */
 export const diskReadsPerSecond = 200;
 
@@ -54,6 +56,9 @@ export class Scrub {
   #beganAtMs: number;
   /** Places to be read before all others. */
   readonly #suspects = new Set<number>();
+  readonly #trustedUntilMs = new Map<number, number>();
+  /** The rows that have been read of the present branch; null unless it is a suspect. */
+  #suspectRows: number | null = null;
   /** A branch that is large or not in memory, of which the rest is to be read before anything else. */
   #unfinished: number | null = null;
   readonly #read: PeriodicRead;
@@ -85,6 +90,7 @@ export class Scrub {
     this.#branches = partitions.length * this.#branchesPerPartition;
     this.#next = Math.floor(share * this.#branches);
     this.#suspects.clear();
+    this.#trustedUntilMs.clear();
     this.#unfinished = null;
   }
 
@@ -100,9 +106,12 @@ export class Scrub {
     if (this.#unfinished !== null) return this.#check(this.#unfinished);
     for (const place of [...this.#suspects].slice(0, suspectsPerTick)) {
       this.#suspects.delete(place);
+      if (nowMs() < (this.#trustedUntilMs.get(place) ?? -Infinity)) continue;
+      this.#suspectRows = 0;
       this.#check(place);
       if (this.#isPaused) return;
     }
+    this.#suspectRows = null;
     const due = Math.min(this.#branches, Math.floor(((nowMs() - this.#beganAtMs) / intervalMs) * this.#branches));
     const rowsMax = this.counters.rows + rowsPerTickMax;
     for (let count = 0; this.#next < due && count < branchesPerTickMax && this.counters.rows < rowsMax; count++) {
@@ -116,10 +125,16 @@ export class Scrub {
     this.#next = 0;
     this.#beganAtMs = nowMs();
     this.counters.passes++;
+    this.#trustedUntilMs.clear();
   }
 
   get #isPaused(): boolean {
     return this.#unfinished !== null || this.#options.nowMs() < this.#restsUntilMs;
+  }
+
+  #trust(place: number): void {
+    const rows = this.#suspectRows ?? 0;
+    if (rows >= trust.rowsMin) this.#trustedUntilMs.set(place, this.#options.nowMs() + trust.msPerRow * rows);
   }
 
   #check(place: number): void {
@@ -139,7 +154,10 @@ export class Scrub {
     const { rows, damaged, isTrue, isPartial } = finding;
     if (isPartial) this.#unfinished = place;
     this.counters.rows += rows;
-    if (isTrue && damaged.length === 0) return;
+    if (this.#suspectRows !== null) this.#suspectRows += rows;
+    if (isTrue && damaged.length === 0) return this.#trust(place);
+    this.#suspectRows = null;
+    this.#trustedUntilMs.delete(place);
     this.counters.damagedBranches++;
     const isDamaged = damaged.length > 0;
     const event = isDamaged ? 'rows of the data table are damaged' : 'rows of the data table are missing';

@@ -1,0 +1,60 @@
+/** A family is one leaf. Background work must not read all of a large one for each small difference. */
+import { expect, it } from 'vitest';
+import { encodeKey } from '../../../client/keys/keys.ts';
+import { Tag } from '../../../client/wire/messages/messages.ts';
+import { Scrub } from '../../../node/anti-entropy/scrub.ts';
+import { slotOf } from '../../../node/store/hash.ts';
+import { viewOf } from '../commit/topologies.ts';
+import { Pair } from './pair.ts';
+
+const rows = 5_000;
+const keyOf = (n: number) => encodeKey([['orders'], n]);
+
+function withFamily(): Pair {
+  const pair = new Pair(viewOf(2, 2, 64));
+  for (let n = 0; n < rows; n++) for (const side of [pair.a, pair.b]) side.write(keyOf(n), 10);
+  return pair;
+}
+
+/** One question of n1 and its answer. */
+function roundTrip(pair: Pair, ms: number): void {
+  for (const message of pair.take(pair.a)) pair.b.receive('n1', message);
+  pair.pass(ms);
+  for (const message of pair.take(pair.b)) pair.a.receive('n2', message);
+}
+
+it.each(['a', 'b'] as const)('an exchange stops reading when a commit that %s had first has reached both', (first) => {
+  const pair = withFamily();
+  pair[first].write(keyOf(rows), 20);
+  pair.a.exchange.peerUp('n2');
+  while (pair.saidWith(Tag.list).length === 0) roundTrip(pair, 5);
+  for (const side of [pair.a, pair.b]) side.write(keyOf(rows), 20);
+  pair.run(3_000);
+  expect(pair.saidWith(Tag.list)).toHaveLength(2);
+  expect(pair.a.exchange.lag).toMatchObject({ partitionsBehind: 0, lastAgreementMs: expect.any(Number) });
+});
+
+it('slow answers do not multiply the questions about rows that are equal', () => {
+  const pair = withFamily();
+  pair.b.write(keyOf(rows), 20);
+  pair.a.exchange.peerUp('n2');
+  for (let trips = 0; trips < 20; trips++) roundTrip(pair, 300);
+  expect(pair.areEqual).toBe(true);
+});
+
+it('the scrub reads a family once for a minute of suspicions, and again later', () => {
+  const { store, topology, runtime } = new Pair(viewOf(2, 2, 64), { checkpointIntervalMs: 1_000 }).a.replica;
+  const partition = topology.partitionOf(keyOf(0));
+  for (let n = 0; n < rows; n++) store.install(partition, keyOf(n), 10, Uint8Array.of(1));
+  runtime.advance(5_000);
+  let nowMs = 0;
+  const scrub = new Scrub({ topology, store, nowMs: () => nowMs, log: console, intervalMs: Infinity });
+  const rowsReadUntil = (endMs: number): number => {
+    for (; nowMs < endMs; nowMs += 50) {
+      scrub.suspect(partition, store.tree.leafOf(slotOf(keyOf(0))));
+      scrub.tick();
+    }
+    return scrub.counters.rows;
+  };
+  expect([60_000, 600_000].map(rowsReadUntil)).toEqual([rows, 2 * rows]);
+});
