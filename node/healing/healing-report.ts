@@ -42,11 +42,16 @@ export class HealingReport {
       // Every restart of a node causes a wait, which is not worth an entry.
       const current = action.state === 'waiting' ? last : action;
       if (current !== undefined) this.#states.set(name, current);
-      // A returning member that is unhealthy for a moment shows as a waiting evacuation, but its return goes on.
-      const paused = action.kind === 'evacuate' && action.state === 'waiting' && before.get(`return ${action.node}`);
-      if (paused && paused.state !== 'done') this.#states.set(`return ${action.node}`, paused);
+      if (movesPartitions(action)) this.#keepOpposite(action, before);
       if (current !== last && this.#isNews(action, last)) this.#record(action);
     }
+  }
+
+  /** When a member's health changes for a moment, the opposite action shows as pending, but the first one goes on. */
+  #keepOpposite({ kind, node, state }: HealingAction, before: ReadonlyMap<string, HealingAction>): void {
+    const name = `${kind === 'return' ? 'evacuate' : 'return'} ${node}`;
+    const opposite = before.get(name);
+    if (opposite !== undefined && (state === 'waiting' || state === 'blocked')) this.#states.set(name, opposite);
   }
 
   #isNews(action: HealingAction, last: HealingAction | undefined): boolean {

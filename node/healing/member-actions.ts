@@ -38,8 +38,8 @@ const cutOff: State = { state: 'waiting', obstacle: 'the members that are up are
 export class MemberActions {
   readonly #options: MemberActionsOptions;
   #actions = new Map<string, HealingAction>();
-  /** The members with an unfinished return. While one is unhealthy, its action is a pending evacuation instead. */
-  readonly #returning = new Set<string>();
+  /** Each member's last return. It outlasts the pending evacuation that shows while the member is unhealthy. */
+  readonly #returns = new Map<string, HealingAction>();
   /** When this node first saw the current goal, and the moves that were left then. */
   #start: { readonly moves: number; readonly left: number; readonly atMs: number } | null = null;
   readonly #stalledAtMs = new Map<string, number>();
@@ -62,20 +62,22 @@ export class MemberActions {
     }
     const withheld = withheldIn(view);
     for (const member of view.members) {
-      const last = before.get(member.id);
       const lacking = health.isHealthy(member.id) ? withheldFrom(member.id, withheld.get(member.id), situation) : null;
-      const described = lacking ?? this.#describe(member, view, situation, obstacles.get(member.id), last);
-      if (described === null || described.state === 'done') this.#returning.delete(member.id);
-      else if (described.kind === 'return') this.#returning.add(member.id);
+      const described = lacking ?? this.#describe(member, view, situation, obstacles.get(member.id));
+      const isOutAgain = member.out !== undefined && this.#returns.get(member.id)?.state !== 'waiting';
+      if (described === null || (described.kind === 'evacuate' && isOutAgain)) this.#returns.delete(member.id);
       if (described === null) continue;
       const { kind, state } = described;
+      const last = (kind === 'return' ? this.#returns : before).get(member.id);
       const isSame = last?.kind === kind && last.state === state;
       // The view has the start, which is also the best estimate for an end that this node did not see.
       const sawEnd = last?.kind === kind && last.state !== 'waiting';
       const first = state === 'running' || (state === 'done' && !sawEnd) ? member.healed?.since : undefined;
       const since = isSame ? last.since : (first ?? Math.round(wallMs()));
       const reason = reasonFor(member, health.faultOf(member.id));
-      this.#actions.set(member.id, { node: member.id, reason, since, ...described });
+      const action = { node: member.id, reason, since, ...described };
+      this.#actions.set(member.id, action);
+      if (kind === 'return') this.#returns.set(member.id, action);
     }
     return [...this.#actions.values()];
   }
@@ -85,7 +87,6 @@ export class MemberActions {
     view: FullView,
     situation: Situation | null,
     obstacle: string | undefined,
-    last: HealingAction | undefined,
   ): Described | null {
     const { health, wallMs } = this.#options;
     const { id, state, out } = member;
@@ -99,10 +100,11 @@ export class MemberActions {
       return { kind: 'evacuate', ...this.#progress(id, situation, situation?.partitionsOf(id) ?? []) };
     }
     if (out !== undefined) return { kind: 'return', ...this.#pendingReturn(member, situation, obstacle) };
-    const wasReturning = this.#returning.has(id);
+    const last = this.#returns.get(id);
+    const wasReturning = last !== undefined && last.state !== 'done';
     const awaited = wasReturning || view.change?.healing?.returning.includes(id) ? partitionsAwaitedBy(id, view) : [];
     if (awaited.length > 0) return { kind: 'return', ...this.#progress(id, situation, awaited) };
-    const isRecent = last?.kind === 'return' && Math.abs(wallMs() - last.since) < doneShownMs;
+    const isRecent = last !== undefined && Math.abs(wallMs() - last.since) < doneShownMs;
     return wasReturning || isRecent ? { kind: 'return', state: 'done' } : null;
   }
 

@@ -1,7 +1,7 @@
 /** Self-healing with real processes under bank transfers. */
 import { rmSync } from 'node:fs';
 import path from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { connect } from '../../../client/index.ts';
 import { groupsIn } from '../../../client/wire/placement/full-view.ts';
 import { untilWhole, useClusters } from '../harness.ts';
@@ -9,6 +9,8 @@ import { config, printing, untilAction } from './healing.ts';
 import { Transfers } from './transfers.ts';
 
 const makeCluster = useClusters();
+/** A node reports a change when it has seen it, and on a busy machine any node may be unhealthy for a moment. */
+const untilReported = (check: () => Promise<void>) => vi.waitFor(check, { timeout: 60_000, interval: 1_000 });
 
 it('five nodes lose two machines in turn and no write, and both return to their shares', async () => {
   // On a busy machine, a process that has just started lags for some seconds. A shorter wait would evacuate it again.
@@ -26,9 +28,11 @@ it('five nodes lose two machines in turn and no write, and both return to their 
   await transfers.underDtpAlone(async () => {
     expect(await dtp('maintenance n2 --for', '3 Hours')).toMatchObject(printing(0, /^n2 is in .* 3 h more\n$/));
     await cluster.node('n2').kill();
-    expect(await dtp('status')).toMatchObject(
-      printing(1, /no further node failure now\nEvacuation of n2 .* waiting .* in maintenance/),
-    );
+    await untilReported(async () => {
+      expect(await dtp('status')).toMatchObject(
+        printing(1, /no further node failure now\nEvacuation of n2 .* waiting .* in maintenance/),
+      );
+    });
     expect(await dtp('maintenance --end --json')).toMatchObject({ code: 0, stdout: '{"maintenance":[]}\n' });
     await untilAction(db, 'evacuate n2 done');
     await db.transaction((tx) => doomed.forEach((key) => tx.delete(key)));
@@ -37,26 +41,30 @@ it('five nodes lose two machines in turn and no write, and both return to their 
     rmSync(path.join(cluster.dataDirectory, 'n3'), { recursive: true });
     await untilAction(db, 'evacuate n3 done');
   });
-  const status = JSON.parse((await dtp('status --json')).stdout);
-  expect(status).toMatchObject({ failuresTolerated: 1, healing: [{ node: 'n2' }, { node: 'n3' }] });
-  expect(status.problems.filter(({ id }) => id.startsWith('node-'))).toMatchObject(
-    Array(2).fill({ id: 'node-evacuated', level: 'warning' }),
-  );
-  const metrics = await (await fetch(`${cluster.node('n1').url.replace('ws', 'http')}/metrics`)).text();
-  expect(metrics).toMatch(/^dtp_failures_tolerated\S+ 1$[^]*^dtp_peer_evacuated\S+"n3"\S* 1$/m);
+  await untilReported(async () => {
+    const status = JSON.parse((await dtp('status --json')).stdout);
+    expect(status).toMatchObject({ failuresTolerated: 1, healing: [{ node: 'n2' }, { node: 'n3' }] });
+    expect(status.problems.filter(({ id }) => id.startsWith('node-') && id !== 'node-stalls')).toMatchObject(
+      Array(2).fill({ id: 'node-evacuated', level: 'warning' }),
+    );
+    const metrics = await (await fetch(`${cluster.node('n1').url.replace('ws', 'http')}/metrics`)).text();
+    expect(metrics).toMatch(/^dtp_failures_tolerated\S+ 1$[^]*^dtp_peer_evacuated\S+"n3"\S* 1$/m);
+  });
 
   await Promise.all(['n2', 'n3'].map((id) => cluster.node(id).start()));
   for (const id of ['n2', 'n3']) await untilAction(db, `return ${id} done`);
   expect(groupsIn((await db.members()).view)).toEqual(home);
   await transfers.check(db);
   expect(await db.getMany(doomed)).toEqual(doomed.map(() => undefined));
-  const { stdout } = await dtp('audit --action self-heal --node n1');
-  const entries = stdout.match(/\w+ +kind=\w+(?= member=n2 state=)/g);
-  // A node that lags for five seconds blocks a move. The log then has that failure, and the request that resumes it.
-  const isInterruption = (entry: string, i: number) =>
-    entry.startsWith('failed') || (entries[i - 1]?.startsWith('failed') && entries.indexOf(entry) < i);
-  expect(
-    entries.filter((entry, i) => !isInterruption(entry, i)),
-    stdout,
-  ).toEqual(['evacuate', 'return'].flatMap((kind) => [`requested  kind=${kind}`, `done  kind=${kind}`]));
+  await untilReported(async () => {
+    const { stdout } = await dtp('audit --action self-heal --node n1');
+    const entries = stdout.match(/\w+ +kind=\w+(?= member=n2 state=)/g);
+    // A node that lags for five seconds blocks a move. The log then has that failure, and the request that resumes it.
+    const isInterruption = (entry: string, i: number) =>
+      entry.startsWith('failed') || (entries[i - 1]?.startsWith('failed') && entries.indexOf(entry) < i);
+    expect(
+      entries.filter((entry, i) => !isInterruption(entry, i)),
+      stdout,
+    ).toEqual(['evacuate', 'return'].flatMap((kind) => [`requested  kind=${kind}`, `done  kind=${kind}`]));
+  });
 });

@@ -17,16 +17,20 @@ it('reports the end of a return although the member was unhealthy for a moment',
     const statesIn = (each) => actions.update(each, null, new Map()).map(({ kind, state }) => `${kind} ${state}`);
     const members = view.members.map((member) => (member.id === 'n2' ? { ...member, out: 'evacuating' } : member));
     expect(statesIn({ ...view, members })).toEqual(['return waiting']);
-    isLate = true;
-    expect(statesIn(view)).toEqual(['evacuate waiting']);
-    isLate = false;
-    expect(statesIn(view)).toEqual(['return done']);
+    for (const when of ['before the end', 'after the end']) {
+      isLate = true;
+      expect(statesIn(view), when).toEqual(['evacuate waiting']);
+      isLate = false;
+      expect(statesIn(view), when).toEqual(['return done']);
+    }
   }));
 
 it.each([
   ['return running, evacuate waiting, evacuate waiting, return running, return done', 'requested done'],
   ['return running, evacuate waiting, return done', 'requested done'],
   ['return running, evacuate waiting, evacuate running, return running', 'requested requested requested'],
+  ['return running, evacuate blocked, return done', 'requested failed done'],
+  ['evacuate running, return waiting, evacuate running, return waiting, evacuate done', 'requested done'],
 ])('%s is recorded as: %s', (steps, expected) => {
   const [source, outcomes] = [{ healingActions: [] }, []];
   const auditLog = { record: ({ outcome }) => outcomes.push(outcome) };
