@@ -31,8 +31,7 @@ export interface WalkOptions {
   readonly ordinal: number;
   readonly topology: Topology;
   readonly store: Pick<Store, 'tree' | 'rows' | 'head' | 'versions' | 'install' | 'cold'>;
-  /** Limits the rows that one question reads. A slow link does not, because a row adds only a fingerprint to the question. */
-  readonly pacer?: { readonly pieceBytes: number };
+  readonly pacer: { readonly pieceBytes: number };
   /** Partitions that both sides keep, in order. */
   readonly shared: readonly number[];
   /** Those of them that are out of sync here: they are compared even if the peer's block looks equal, and each difference by name. */
@@ -65,6 +64,8 @@ export interface WalkOptions {
 const blocksPerQuestion = 64;
 const nodesPerQuestion = 64;
 const leavesAtFirst = 4;
+/** With this factor, the fingerprints of a question take as many bytes as its answer may. */
+const readAheadMax = 8;
 /** If so many leaves that differ had nothing new, it is the peer that is behind, or what differs is old. */
 const fruitlessMax = 64;
 
@@ -105,6 +106,8 @@ export class Walk {
   #listed = 0;
   /** As many as one answer can cover, as far as is known: what it does not cover has to be asked again. */
   #leavesPerQuestion = leavesAtFirst;
+  /** Rows that are equal take no room in an answer. While answers cover all rows asked for, questions grow by this factor. */
+  #readAhead = 1;
   /** Partitions that differed, versions that came, and whether the peer is busy catching up itself. */
   differing = 0;
   gained = 0;
@@ -261,7 +264,8 @@ export class Walk {
     const leaves: AskedLeaf[] = [];
     const after = this.#leaves[0]?.after ?? null;
     let until: Key | null = null;
-    let rowsLeft = Math.min(rowsPerQuestion, Math.ceil((this.#options.pacer?.pieceBytes ?? atMost) / rowBytes));
+    const workBytes = Math.min(this.#options.pacer.pieceBytes, this.#readAhead * atMost);
+    let rowsLeft = Math.min(rowsPerQuestion, Math.ceil(workBytes / rowBytes));
     this.#asked = [];
     while (this.#asked.length < Math.min(this.#leaves.length, leavesMax) && rowsLeft > 0 && until === null) {
       const leaf = this.#leaves[this.#asked.length] as Leaf;
@@ -298,6 +302,7 @@ export class Walk {
     const said = toldLeaves.read(told).slice(0, asked.length);
     const count = said.length;
     this.#leavesPerQuestion = count < asked.length ? Math.max(1, count) : Math.max(this.#leavesPerQuestion, Math.ceil(1.25 * count));
+    this.#readAhead = cutAt === null && count === asked.length ? Math.min(readAheadMax, 2 * this.#readAhead) : 1;
     // What was not covered, and what is left of the last one, comes first again.
     const rest = asked.slice(Math.max(1, count)).map(({ leaf }) => leaf);
     for (const [i, [collected, digest, met]] of said.entries()) {

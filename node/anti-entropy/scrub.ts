@@ -8,7 +8,7 @@
  *
  * A row that is hidden can't be found by looking for it: its key seems absent, like any other that was never written. But other replicas
  * have it. So when this node learns that it has less of a key than others, which is mostly because it missed something, it has the branch
- * of that key read at once (`suspect`).
+ * of that key read first (suspect-branches.ts).
  *
  * Where something is found the partition is out of sync: the damage is removed and the digests say what is left, so that the exchange
  * brings back what is missing, and the node neither votes nor answers there before it has heard from enough others (resync.ts).
@@ -17,6 +17,7 @@ import type { Topology } from '../membership/topology.ts';
 import type { Log } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
 import { waiting, type PeriodicRead } from '../store/cold-reads.ts';
+import { SuspectBranches } from './suspect-branches.ts';
 
 export interface ScrubOptions {
   readonly topology: Topology;
@@ -39,9 +40,6 @@ const rowsPerTickMax = 1_024;
 const coldRowsMax = 256;
 /** Of those under suspicion: to have missed something is no damage, and a node that catches up is to go on with that. */
 const suspectsPerTick = 2;
-const suspectsMax = 256;
-/** A replica that lags under load suspects its busy families all the time. A large branch that was intact is trusted for a while. */
-const trust = { rowsMin: 256, msPerRow: 100 } as const;
 /** On a table that is not in memory, a pass takes longer instead of more of the disk: a fifteenth of a small cloud volume. */
 export const diskReadsPerSecond = 200;
 
@@ -54,10 +52,8 @@ export class Scrub {
   #next = 0;
   readonly #first: number;
   #beganAtMs: number;
-  /** Places to be read before all others. */
-  readonly #suspects = new Set<number>();
-  readonly #trustedUntilMs = new Map<number, number>();
-  /** The rows that have been read of the present branch; null unless it is a suspect. */
+  #suspects = new SuspectBranches();
+  /** The rows that have been read of the present branch; null unless it is a suspect that is intact so far. */
   #suspectRows: number | null = null;
   /** A branch that is large or not in memory, of which the rest is to be read before anything else. */
   #unfinished: number | null = null;
@@ -89,24 +85,23 @@ export class Scrub {
     this.#partitions = partitions;
     this.#branches = partitions.length * this.#branchesPerPartition;
     this.#next = Math.floor(share * this.#branches);
-    this.#suspects.clear();
-    this.#trustedUntilMs.clear();
+    this.#suspects = new SuspectBranches();
     this.#unfinished = null;
   }
 
   /** Others have something in this leaf that this node would have if it had missed nothing and lost nothing. */
   suspect(partition: number, leaf: number): void {
     const at = this.#partitions.indexOf(partition);
-    if (at >= 0 && this.#suspects.size < suspectsMax) this.#suspects.add(at * this.#branchesPerPartition + Math.floor(leaf / 16));
+    if (at >= 0) this.#suspects.add(at * this.#branchesPerPartition + Math.floor(leaf / 16));
   }
 
   tick(): void {
     const { nowMs, intervalMs, store, log } = this.#options;
     if (nowMs() < this.#restsUntilMs) return;
     if (this.#unfinished !== null) return this.#check(this.#unfinished);
-    for (const place of [...this.#suspects].slice(0, suspectsPerTick)) {
-      this.#suspects.delete(place);
-      if (nowMs() < (this.#trustedUntilMs.get(place) ?? -Infinity)) continue;
+    for (let count = 0; count < suspectsPerTick; count++) {
+      const place = this.#suspects.take(nowMs());
+      if (place === undefined) break;
       this.#suspectRows = 0;
       this.#check(place);
       if (this.#isPaused) return;
@@ -125,16 +120,10 @@ export class Scrub {
     this.#next = 0;
     this.#beganAtMs = nowMs();
     this.counters.passes++;
-    this.#trustedUntilMs.clear();
   }
 
   get #isPaused(): boolean {
     return this.#unfinished !== null || this.#options.nowMs() < this.#restsUntilMs;
-  }
-
-  #trust(place: number): void {
-    const rows = this.#suspectRows ?? 0;
-    if (rows >= trust.rowsMin) this.#trustedUntilMs.set(place, this.#options.nowMs() + trust.msPerRow * rows);
   }
 
   #check(place: number): void {
@@ -154,10 +143,10 @@ export class Scrub {
     const { rows, damaged, isTrue, isPartial } = finding;
     if (isPartial) this.#unfinished = place;
     this.counters.rows += rows;
-    if (this.#suspectRows !== null) this.#suspectRows += rows;
-    if (isTrue && damaged.length === 0) return this.#trust(place);
-    this.#suspectRows = null;
-    this.#trustedUntilMs.delete(place);
+    const isIntact = isTrue && damaged.length === 0;
+    this.#suspectRows = isIntact && this.#suspectRows !== null ? this.#suspectRows + rows : null;
+    if (this.#suspectRows !== null && !isPartial) this.#suspects.foundIntact(place, this.#suspectRows, nowMs());
+    if (isIntact) return;
     this.counters.damagedBranches++;
     const isDamaged = damaged.length > 0;
     const event = isDamaged ? 'rows of the data table are damaged' : 'rows of the data table are missing';

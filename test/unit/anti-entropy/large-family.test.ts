@@ -42,7 +42,17 @@ it('slow answers do not multiply the questions about rows that are equal', () =>
   expect(pair.areEqual).toBe(true);
 });
 
-it('the scrub reads a family once for a minute of suspicions, and again later', () => {
+it('questions stay small while differing rows fill the answers', () => {
+  const pair = withFamily();
+  for (let n = 0; n < 500; n++) pair.b.write(keyOf(n), 20, { bytes: 1_000 });
+  pair.a.exchange.peerUp('n2');
+  for (let trips = 0; trips < 20; trips++) roundTrip(pair, 300);
+  const [, , , after, until] = pair.saidWith(Tag.list).at(-1);
+  const keys = Array.from({ length: rows }, (_, n) => keyOf(n));
+  expect(keys.indexOf(until) - keys.indexOf(after)).toBe(64);
+});
+
+it('the scrub reads a family once for a minute of suspicions, and once more when its delay has passed', () => {
   const { store, topology, runtime } = new Pair(viewOf(2, 2, 64), { checkpointIntervalMs: 1_000 }).a.replica;
   const partition = topology.partitionOf(keyOf(0));
   for (let n = 0; n < rows; n++) store.install(partition, keyOf(n), 10, Uint8Array.of(1));
@@ -51,7 +61,7 @@ it('the scrub reads a family once for a minute of suspicions, and again later', 
   const scrub = new Scrub({ topology, store, nowMs: () => nowMs, log: console, intervalMs: Infinity });
   const rowsReadUntil = (endMs: number): number => {
     for (; nowMs < endMs; nowMs += 50) {
-      scrub.suspect(partition, store.tree.leafOf(slotOf(keyOf(0))));
+      if (nowMs < 60_000) scrub.suspect(partition, store.tree.leafOf(slotOf(keyOf(0))));
       scrub.tick();
     }
     return scrub.counters.rows;
