@@ -20,6 +20,9 @@ export function processorMsWith(pids: readonly number[]): number {
   return (user + system) / 1_000 + processorMsOf(pids);
 }
 
+/** How long the host has kept this virtual machine's processors waiting since it started, summed over all of them. */
+export const stolenMs = (): number => (Number(read('/proc/stat')?.split(/\s+/, 9)[8]) * 1_000) / ticksPerSecond;
+
 /** A clock that all processes share. */
 export const epochMs = (): number => performance.timeOrigin + performance.now();
 

@@ -4,7 +4,7 @@ import { inspect } from 'node:util';
 import type { DtpError } from '../../client/index.ts';
 import { longestMs } from '../load/histogram.ts';
 import { number, say } from '../report/table.ts';
-import { processorMs, residentMiB } from '../usage.ts';
+import { processorMs, residentMiB, stolenMs } from '../usage.ts';
 import { services, type SoakSite } from './site.ts';
 import type { TrafficListener } from './traffic.ts';
 import { Window, type Figures, type Work } from './window.ts';
@@ -86,20 +86,22 @@ export class Monitor implements TrafficListener {
     const names = [...this.#site.cluster.nodes.map(({ id }) => id), ...services, 'callers'];
     say(`Times are median/p99 in ms. Private memory is that of ${names.join(', ')}.`);
     for (let endMs = intervalMs; ; endMs += intervalMs) {
-      const usedMs = processorMs(process.pid);
+      const [usedMs, stolenBeforeMs] = [processorMs(process.pid), stolenMs()];
       const window = await this.#during(this.#sampleUntil(endMs, signal));
       if (signal.aborted) return;
       const cores = (processorMs(process.pid) - usedMs) / intervalMs;
+      const stolen = (stolenMs() - stolenBeforeMs) / intervalMs;
       const [figures, { times, failed }] = [window.figures(), window];
       const counts = { call: times.call.totalCount, job: times.job.totalCount, run: times.run.totalCount };
       const longest = longestMs(times.call);
-      this.intervals.push({ endMs, phase: this.phase, counts, failed, longestMs: longest, cores, ...figures });
+      this.intervals.push({ endMs, phase: this.phase, counts, failed, longestMs: longest, cores, stolen, ...figures });
       const parts = Object.entries(counts).map(
         ([work, count]) =>
           `${count} ${work}s ${number(figures['median ms'][work]!)}/${number(figures['p99 ms'][work]!)}`,
       );
       const memory = names.map((name) => number(figures['private MiB'][name] ?? Number.NaN)).join(' ');
-      parts.push(`longest call ${number(longest)}`, `${failed} failed`, `${cores.toFixed(2)} cores`, `${memory} MiB`);
+      parts.push(`longest call ${number(longest)}`, `${failed} failed`);
+      parts.push(`${cores.toFixed(2)} cores, ${stolen.toFixed(2)} stolen`, `${memory} MiB`);
       if (this.#lines > linesShownMax) parts.push(`${this.#lines - linesShownMax} messages not shown`);
       this.#lines = 0;
       this.note(parts.join(' | '));
