@@ -147,13 +147,17 @@ export class Absences {
 
   /** The time until a member that stays unhealthy counts as lost; infinite if self-healing is off. */
   lostInMs(node: string): number {
-    const { topology, health, replaceAfterMs } = this.#options;
+    const waitMs = this.waitMs(node, this.#options.health.observedFaultOf(node));
+    return Math.ceil(Math.max(this.#excusedMs(node), waitMs - this.uselessForMs(node)));
+  }
+
+  /** How long this fault must last before it takes the member out. */
+  waitMs(node: string, fault: HealthFault | null): number {
+    const { topology, replaceAfterMs } = this.#options;
     if (replaceAfterMs === 0) return Infinity;
-    const fault = health.observedFaultOf(node);
     const others = topology.serving.filter((id) => id !== node);
     const sharedMs = this.#symptoms.sharedMs(others, fault);
-    const waitMs = Math.max(replaceAfterMs, isOutage(fault) ? 0 : delayedMsMin, shared.factor * sharedMs);
-    return Math.ceil(Math.max(this.#excusedMs(node), waitMs - this.uselessForMs(node)));
+    return Math.max(replaceAfterMs, isOutage(fault) ? 0 : delayedMsMin, shared.factor * sharedMs);
   }
 
   /** For how long the member has been useless most of the time. */

@@ -68,7 +68,7 @@ export class Healer {
     this.#options = options;
     this.absences = new Absences(options);
     this.#progress = new CopyProgress(options);
-    this.#replanning = new Replanning(options);
+    this.#replanning = new Replanning({ ...options, absences: this.absences });
     options.health.inputs.isResyncStalled = () => this.#progress.isResyncStalled;
     this.#actions = new MemberActions({ ...options, absences: this.absences });
   }

@@ -1,11 +1,12 @@
 /** Decides when a goal is revised: after an obstacle has lasted for a while, and after it has been gone for a while. */
 import { doubledMs } from '../../client/wire/backoff.ts';
 import type { FullView } from '../../client/wire/placement/full-view.ts';
-import { probation, type AbsencesOptions } from './absences.ts';
+import { probation, type Absences, type AbsencesOptions } from './absences.ts';
 import { improved, replanned, withoutReturns } from './next-step.ts';
 import type { Situation } from './situation.ts';
 
 export interface ReplanningOptions extends Pick<AbsencesOptions, 'replaceAfterMs' | 'probationMsMax' | 'nowMs'> {
+  readonly absences: Pick<Absences, 'waitMs'>;
   readonly wallMs: () => number;
 }
 
@@ -45,11 +46,13 @@ export class Replanning {
 
   /** A return that cannot finish leaves groups short of a replica, and would block later evacuations in them. */
   #undoReturns(situation: Situation): FullView | null {
-    const { replaceAfterMs, nowMs, wallMs } = this.#options;
-    const failed = replaceAfterMs === 0 ? [] : situation.failedReturns;
+    const { absences, nowMs, wallMs } = this.#options;
+    const failed = situation.failedReturns;
     this.#returnFailedAtMs = failed.length === 0 ? null : (this.#returnFailedAtMs ?? nowMs());
-    const isDue = nowMs() - (this.#returnFailedAtMs ?? Infinity) >= replaceAfterMs;
-    return isDue ? withoutReturns(situation, failed, wallMs()) : null;
+    const failedMs = nowMs() - (this.#returnFailedAtMs ?? Infinity);
+    // A link that is late counts as broken, so the rules that keep delays from causing an evacuation apply here too.
+    const due = failed.filter((id) => failedMs >= absences.waitMs(id, 'late'));
+    return due.length > 0 ? withoutReturns(situation, due, wallMs()) : null;
   }
 
   #replan(situation: Situation): FullView | null {

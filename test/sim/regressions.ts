@@ -26,5 +26,6 @@ export const regressions: readonly Regression[] = [
   { seed: 900810, story: 'A broken link blocked a replica’s recovery, and the only node that reached a majority had no vote to recover.' },
   { seed: 900978, story: 'A vote loaded two cold rows in turn forever, because each displaced the other from the version cache.' },
   { seed: 910143, story: 'A node indexed a copied partition while it discarded the rows, and a crash brought them back without index rows.' },
+  { seed: 941146, story: 'On a network that delays all members alike, one second of delay undid a return, again and again.' },
   { seed: 910383, story: 'With a short replaceAfterMs, each timely heartbeat of a pausing node restarted the wait for its evacuation.' },
 ];
