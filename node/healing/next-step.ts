@@ -82,8 +82,11 @@ class Planner {
   }
 
   step(): Step {
-    const returns = this.#view.members.filter((member) => this.#mayReturn(member)).map((each) => this.#returned(each));
-    const next = this.#pause() ?? this.#evacuate(returns) ?? this.#takeBack(returns);
+    const back = this.#view.members.filter((member) => this.#mayReturn(member)).map((each) => this.#returned(each));
+    const returns = back.filter(({ id }) => !this.#isDoubted(id));
+    // A member with a broken link returns only if an evacuation needs it. It is a better replica than a lost one.
+    const withDoubted = (): FullView | null => (back.length > returns.length ? this.#evacuate(back) : null);
+    const next = this.#pause() ?? this.#evacuate(returns) ?? withDoubted() ?? this.#takeBack(returns);
     return { next, obstacles: this.#obstacles };
   }
 
@@ -115,6 +118,7 @@ class Planner {
       const outage = this.#outageOf('region', member) ?? this.#outageOf('zone', member);
       const lack = this.#situation.lackOfMajority(this.#situation.partitionsOf(member.id));
       const tried = lack ?? outage ?? this.#ifRelieved(member.id, this.#viewWith(more));
+      this.#obstacles.delete(member.id);
       if (typeof tried === 'string') this.#obstacles.set(member.id, tried);
       else [changed, next] = [more, tried];
     }
@@ -142,12 +146,16 @@ class Planner {
     const own = this.#states.get(id);
     // By adopting the view, the member drops votes that the cluster has cleaned up without it (node.ts).
     if (out === undefined || own?.epoch !== this.#view.epoch || own.hasLeftovers) return false;
-    const doubts = (voter: string): boolean => this.#isPresent(voter) && !this.#states.get(voter)?.back.includes(id);
-    if (!this.#isAgreed('back', id) || this.#voters.some(doubts)) return false;
+    if (!this.#isAgreed('back', id)) return false;
     if (!own.isWritable) this.#obstacles.set(id, `the disk of ${id} rejects writes`);
     else if ((gainsOf(this.#view, homeOf(this.#view)).get(id) ?? 0) > this.#roomOf(id))
       this.#obstacles.set(id, lackOfRoom([id]));
     return !this.#obstacles.has(id);
+  }
+
+  #isDoubted(id: string): boolean {
+    const doubts = (voter: string): boolean => this.#isPresent(voter) && !this.#states.get(voter)?.back.includes(id);
+    return this.#voters.some(doubts);
   }
 
   #evacuated(member: FullMember): FullMember {

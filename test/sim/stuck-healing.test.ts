@@ -36,6 +36,23 @@ it('a return that loses a link is undone, and repeated after the repair', async 
   expect(await failuresOf(run)).toEqual([]);
 });
 
+it('a member with a broken link returns only when an evacuation needs it', async () => {
+  const run = async ({ cluster, sleep, shareOf, inPhase, until, healed }: Stage) => {
+    cluster.switchOff('n2');
+    await inPhase('n2', 'released');
+    const cut = cluster.world.network.partition(['n2'], ['n3']);
+    cluster.switchOn('n2');
+    await sleep(10_000);
+    assert.equal(shareOf('n2'), 0);
+    cluster.switchOff('n4');
+    await until(() => (shareOf('n4') === 0 ? null : 'n4 keeps its partitions'));
+    cut.heal();
+    cluster.switchOn('n4');
+    await healed();
+  };
+  expect(await failuresOf(run, { nodes: 6, replicationFactor: 5, partitions: 2 })).toEqual([]);
+});
+
 it('an evacuation that needs a hung disk names it', async () => {
   const run = async ({ cluster, view, blocked }: Stage) => {
     const [dead, hung, healthy] = groupsIn(view())[partitionOf(viewKey, view().partitions)];
