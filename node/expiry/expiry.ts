@@ -88,6 +88,6 @@ export class Expiry implements Expirer {
   }
 }
 
-function earlierHalf(dues: readonly Due[]): Due[] {
+export function earlierHalf(dues: readonly Due[]): Due[] {
   return dues.toSorted((a, b) => a.dueMs - b.dueMs).slice(0, dues.length >> 1);
 }

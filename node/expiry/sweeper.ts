@@ -21,7 +21,7 @@ import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import { keyAt, type Due } from '../store/history/due-queue.ts';
 import type { Store } from '../store/store.ts';
-import type { Ending, Expiry } from './expiry.ts';
+import { earlierHalf, type Ending, type Expiry } from './expiry.ts';
 import { waiting, type PeriodicRead } from '../store/cold-reads.ts';
 
 export interface SweeperOptions {
@@ -120,7 +120,7 @@ export class Sweeper {
     if (!isPaced) this.#credit = Math.max(0, this.#credit - dues.length);
     pass.nextAtMs = Number.POSITIVE_INFINITY;
     const beganAtMs = nowMs();
-    this.#delete(dues, (ending) => {
+    this.#delete(pass, dues, (ending) => {
       const goOn = (): void => {
         invariant(pass.nextAtMs === Number.POSITIVE_INFINITY, 'a pass of the sweeper has two deletions in flight');
         pass.nextAtMs = ending === 'deleted' || (ending === 'lost' && pass === this.#prompt) ? 0 : nowMs() + restMs;
@@ -168,12 +168,14 @@ export class Sweeper {
   }
 
   /** After a conflict, retries without the keys that were changed or locked meanwhile. */
-  #delete(dues: readonly Due[], done: (ending: Ending) => void): void {
+  #delete(pass: Pass, dues: readonly Due[], done: (ending: Ending) => void): void {
     this.#options.expiry.delete(dues, deadlineMs, (ending) => {
       if (ending !== 'deleted') this.#isLateInCharge = false;
-      const rest =
-        ending === 'lost' && !this.#isStopped ? this.#options.store.cold.read(() => this.#stillFree(dues), null) : [];
-      if (rest !== waiting && rest.length > 0 && rest.length < dues.length) this.#delete(rest, done);
+      // The replica whose slow clock has refused the commit may not hold the oldest keys, so it will not delete them.
+      const retried = ending === 'lost' ? dues : ending === 'early' && pass === this.#late ? earlierHalf(dues) : [];
+      const isOver = retried.length === 0 || this.#isStopped;
+      const rest = isOver ? [] : this.#options.store.cold.read(() => this.#stillFree(retried), null);
+      if (rest !== waiting && rest.length > 0 && rest.length < dues.length) this.#delete(pass, rest, done);
       else done(ending);
     });
   }
