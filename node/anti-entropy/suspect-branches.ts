@@ -6,7 +6,7 @@
  */
 
 const suspectsMax = 256;
-const delay = { rowsMin: 1_024, msPerRow: 100, msMax: 3_600_000 } as const;
+const delay = { rowsMin: 256, msPerRow: 100, msMax: 3_600_000 } as const;
 
 export class SuspectBranches {
   readonly #due = new Set<number>();

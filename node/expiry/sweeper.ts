@@ -172,7 +172,7 @@ export class Sweeper {
     this.#options.expiry.delete(dues, deadlineMs, (ending) => {
       if (ending !== 'deleted') this.#isLateInCharge = false;
       // The replica whose slow clock has refused the commit may not hold the oldest keys, so it will not delete them.
-      const retried = ending === 'lost' ? dues : ending === 'early' && pass === this.#late ? earlierHalf(dues) : [];
+      const retried = ending === 'lost' ? dues : ending === 'early' && pass === this.#late ? oldestOf(dues) : [];
       const isOver = retried.length === 0 || this.#isStopped;
       const rest = isOver ? [] : this.#options.store.cold.read(() => this.#stillFree(retried), null);
       if (rest !== waiting && rest.length > 0 && rest.length < dues.length) this.#delete(pass, rest, done);
@@ -257,6 +257,12 @@ export class Sweeper {
     if (ledger.heldKeys.holdOn(key, partition, true) !== undefined) return false;
     return (ledger.locks.holderOf(key, true) ?? ledger.rangeLocks.holderOf(key, partition)) === null;
   }
+}
+
+/** A commit that states the same time as the refused one would be refused too. */
+function oldestOf(dues: readonly Due[]): Due[] {
+  const refusedMs = Math.max(...dues.map(({ dueMs }) => dueMs));
+  return earlierHalf(dues).filter(({ dueMs }) => dueMs < refusedMs);
 }
 
 function* fromEnd<T>(items: readonly T[]): Generator<T> {
