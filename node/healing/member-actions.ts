@@ -68,7 +68,7 @@ export class MemberActions {
       if (described === null || (described.kind === 'evacuate' && isOutAgain)) this.#returns.delete(member.id);
       if (described === null) continue;
       const { kind, state } = described;
-      const last = (kind === 'return' ? this.#returns : before).get(member.id);
+      const last = (kind === 'return' && state !== 'waiting' ? this.#returns : before).get(member.id);
       const isSame = last?.kind === kind && last.state === state;
       // The view has the start, which is also the best estimate for an end that this node did not see.
       const sawEnd = last?.kind === kind && last.state !== 'waiting';

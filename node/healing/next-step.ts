@@ -5,7 +5,7 @@
  * then makes the moves, by rules that are safe for any goal. So a wrong step here costs copies, but cannot lose a commit.
  *
  * A majority suffices to evacuate a member, but all must reach it before it returns. A member that only some reach
- * therefore stays as it is.
+ * therefore stays as it is, unless an evacuation needs it.
  */
 import { replicasByNode } from '../../client/admin/goal.ts';
 import { domainOf, machineOf, type DomainKind } from '../../client/wire/placement/domains.ts';
@@ -37,7 +37,14 @@ export function replanned(situation: Situation, avoided: ReadonlySet<string>): F
 
 /** The next view in which these returning members are out again; null if the others cannot do without them. */
 export function withoutReturns(situation: Situation, ids: readonly string[], wallMs: number): FullView | null {
-  return ifLessStuck(situation, new Planner(situation, wallMs).replan(ids));
+  const next = ifLessStuck(situation, new Planner(situation, wallMs).replan(ids));
+  return next !== null && strandedIn(next) <= strandedIn(situation.view) ? next : null;
+}
+
+/** The replicas that the goal leaves on members that are being evacuated, because no other can take them. */
+function strandedIn(view: FullView): number {
+  const kept = replicasByNode(groupsIn(view.change?.to ?? view));
+  return view.members.reduce((sum, { id, out }) => sum + (out === 'evacuating' ? (kept.get(id) ?? 0) : 0), 0);
 }
 
 /** The next view with a better goal, which an obstacle has prevented so far; null if there is none. */
@@ -84,9 +91,9 @@ class Planner {
   step(): Step {
     const back = this.#view.members.filter((member) => this.#mayReturn(member)).map((each) => this.#returned(each));
     const returns = back.filter(({ id }) => !this.#isDoubted(id));
-    // A member with a broken link returns only if an evacuation needs it. It is a better replica than a lost one.
-    const withDoubted = (): FullView | null => (back.length > returns.length ? this.#evacuate(back) : null);
-    const next = this.#pause() ?? this.#evacuate(returns) ?? withDoubted() ?? this.#takeBack(returns);
+    const doubted = back.filter((member) => !returns.includes(member));
+    const next =
+      this.#pause() ?? this.#evacuate(returns) ?? this.#withDoubted(returns, doubted) ?? this.#takeBack(returns);
     return { next, obstacles: this.#obstacles };
   }
 
@@ -123,6 +130,20 @@ class Planner {
       else [changed, next] = [more, tried];
     }
     return next;
+  }
+
+  /** A member with a broken link returns only if an evacuation needs it. It is a better replica than a lost one. */
+  #withDoubted(returns: readonly FullMember[], doubted: readonly FullMember[]): FullView | null {
+    const waitingIn = (next: FullView | string): number =>
+      typeof next === 'string' ? waitingIn(this.#view) : strandedIn(next) + this.#situation.stuckReceivers(next).length;
+    for (const some of [...doubted.map((member) => [member]), ...(doubted.length > 1 ? [doubted] : [])]) {
+      const started = this.#evacuate([...returns, ...some]);
+      if (started !== null) return started;
+      if (!this.#view.members.some(({ out }) => out === 'evacuating') || waitingIn(this.#view) === 0) continue;
+      const next = this.#viewWith([...returns, ...some]);
+      if (typeof next !== 'string' && waitingIn(next) < waitingIn(this.#viewWith(returns, true))) return next;
+    }
+    return null;
   }
 
   /** An evacuation starts only if there is room for one of the member's partitions. */

@@ -26,8 +26,8 @@ export const regressions: readonly Regression[] = [
   { seed: 900810, story: 'A broken link blocked a replica’s recovery, and the only node that reached a majority had no vote to recover.' },
   { seed: 900978, story: 'A vote loaded two cold rows in turn forever, because each displaced the other from the version cache.' },
   { seed: 910143, story: 'A node indexed a copied partition while it discarded the rows, and a crash brought them back without index rows.' },
-  { seed: 941146, story: 'On a network that delays all members alike, one second of delay undid a return, again and again.' },
-  { seed: 942225, story: 'One broken link kept a member out although an evacuation needed it.' },
+  { seed: 941146, heals: true, story: 'On a network that delays all members alike, one second of delay undid a return, again and again.' },
+  { seed: 942225, heals: true, story: 'One broken link kept a member out although an evacuation needed it.' },
   { seed: 942700, story: 'Expired keys were always deleted together with keys of a replica with a slow clock, which refused.' },
-  { seed: 910383, story: 'With a short replaceAfterMs, each timely heartbeat of a pausing node restarted the wait for its evacuation.' },
+  { seed: 910383, heals: true, story: 'With a short replaceAfterMs, each timely heartbeat of a pausing node restarted the wait for its evacuation.' },
 ];

@@ -53,6 +53,30 @@ it('a member with a broken link returns only when an evacuation needs it', async
   expect(await failuresOf(run, { nodes: 6, replicationFactor: 5, partitions: 2 })).toEqual([]);
 });
 
+it('an evacuation that runs out of room takes back a member with a broken link, and keeps it', async () => {
+  const run = async ({ cluster, sleep, fill, shareOf, phaseOf, inPhase, healed }: Stage) => {
+    const others = ['n3', 'n5', 'n6'];
+    cluster.switchOff('n2');
+    await inPhase('n2', 'released');
+    const cut = cluster.world.network.partition(['n2'], ['n6']);
+    fill(8_000, ...others);
+    cluster.switchOff('n4');
+    await inPhase('n4', 'evacuating');
+    await sleep(8_000);
+    const stranded = shareOf('n4');
+    assert(stranded > 0);
+    cluster.switchOn('n2');
+    await inPhase('n2', undefined);
+    for (let second = 0; second < 15; second++) assert.equal(await sleep(1_000).then(() => phaseOf('n2')), undefined);
+    assert(shareOf('n4') < stranded, `n4 keeps ${stranded} partitions`);
+    cut.heal();
+    fill(0, ...others);
+    cluster.switchOn('n4');
+    await healed();
+  };
+  expect(await failuresOf(run, { nodes: 6 })).toEqual([]);
+});
+
 it('an evacuation that needs a hung disk names it', async () => {
   const run = async ({ cluster, view, blocked }: Stage) => {
     const [dead, hung, healthy] = groupsIn(view())[partitionOf(viewKey, view().partitions)];
