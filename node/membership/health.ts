@@ -125,9 +125,12 @@ export class MemberHealth {
   bestConnectedFirst(ids: readonly string[]): readonly string[] {
     // At lower levels, each node would choose another order.
     if (this.isQuiet || this.#options.levels.current < levelOfHealth) return ids;
-    const healthy = this.#options.topology.serving.filter((id) => this.isHealthy(id));
+    const { serving, out } = this.#options.topology;
+    const cuts = (id: string, others: readonly string[]): number =>
+      others.filter((other) => this.isHealthy(other) && this.isLinkBroken(id, other)).length;
+    // Links to members that are out break ties, because a move may still need such a member as a source.
     const rankOf = (id: string): number =>
-      this.isHealthy(id) ? healthy.filter((other) => this.isLinkBroken(id, other)).length : healthy.length + 1;
+      this.isHealthy(id) ? cuts(id, serving) + cuts(id, out) / (out.length + 1) : serving.length + 1;
     const ranks = new Map(ids.map((id) => [id, rankOf(id)]));
     return ids.toSorted((a, b) => (ranks.get(a) ?? 0) - (ranks.get(b) ?? 0));
   }

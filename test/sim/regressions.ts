@@ -28,6 +28,7 @@ export const regressions: readonly Regression[] = [
   { seed: 910143, story: 'A node indexed a copied partition while it discarded the rows, and a crash brought them back without index rows.' },
   { seed: 941146, heals: true, story: 'On a network that delays all members alike, one second of delay undid a return, again and again.' },
   { seed: 942225, heals: true, story: 'One broken link kept a member out although an evacuation needed it.' },
+  { seed: 942942, heals: true, story: 'The rebalance coordinator did not hear a source that was being evacuated.' },
   { seed: 942700, story: 'Expired keys were always deleted together with keys of a replica with a slow clock, which refused.' },
   { seed: 910383, heals: true, story: 'With a short replaceAfterMs, each timely heartbeat of a pausing node restarted the wait for its evacuation.' },
 ];
