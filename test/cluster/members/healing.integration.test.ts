@@ -62,9 +62,8 @@ it('five nodes lose two machines in turn and no write, and both return to their 
     // A node that lags for five seconds blocks a move. The log then has that failure, and the request that resumes it.
     const isInterruption = (entry: string, i: number) =>
       entry.startsWith('failed') || (entries[i - 1]?.startsWith('failed') && entries.indexOf(entry) < i);
-    expect(
-      entries.filter((entry, i) => !isInterruption(entry, i)),
-      stdout,
-    ).toEqual(['evacuate', 'return'].flatMap((kind) => [`requested  kind=${kind}`, `done  kind=${kind}`]));
+    expect(entries.filter((entry, i) => !isInterruption(entry, i))).toEqual(
+      ['evacuate', 'return'].flatMap((kind) => [`requested  kind=${kind}`, `done  kind=${kind}`]),
+    );
   });
 });

@@ -17,11 +17,12 @@ it('reports the end of a return although the member was unhealthy for a moment',
     const statesIn = (each) => actions.update(each, null, new Map()).map(({ kind, state }) => `${kind} ${state}`);
     const members = view.members.map((member) => (member.id === 'n2' ? { ...member, out: 'evacuating' } : member));
     expect(statesIn({ ...view, members })).toEqual(['return waiting']);
-    for (const when of ['before the end', 'after the end']) {
+    // The second delay comes after the end of the return.
+    for (let delays = 0; delays < 2; delays++) {
       isLate = true;
-      expect(statesIn(view), when).toEqual(['evacuate waiting']);
+      expect(statesIn(view)).toEqual(['evacuate waiting']);
       isLate = false;
-      expect(statesIn(view), when).toEqual(['return done']);
+      expect(statesIn(view)).toEqual(['return done']);
     }
   }));
 
