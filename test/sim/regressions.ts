@@ -30,5 +30,5 @@ export const regressions: readonly Regression[] = [
   { seed: 942225, heals: true, story: 'One broken link kept a member out although an evacuation needed it.' },
   { seed: 942942, heals: true, story: 'The rebalance coordinator did not hear a source that was being evacuated.' },
   { seed: 942700, story: 'Expired keys were always deleted together with keys of a replica with a slow clock, which refused.' },
-  { seed: 910383, heals: true, story: 'With a short replaceAfterMs, each timely heartbeat of a pausing node restarted the wait for its evacuation.' },
+  { seed: 910383, heals: true, story: 'With a short replaceAfterMs, each timely heartbeat postponed the evacuation of a pausing node.' },
 ];
