@@ -126,13 +126,23 @@ export class MemberHealth {
     // At lower levels, each node would choose another order.
     if (this.isQuiet || this.#options.levels.current < levelOfHealth) return ids;
     const { serving, out } = this.#options.topology;
-    const cuts = (id: string, others: readonly string[]): number =>
-      others.filter((other) => this.isHealthy(other) && this.isLinkBroken(id, other)).length;
-    // Links to members that are out break ties, because a move may still need such a member as a source.
+    const cuts = (id: string): number =>
+      serving.filter((other) => this.isHealthy(other) && this.isLinkBroken(id, other)).length;
     const rankOf = (id: string): number =>
-      this.isHealthy(id) ? cuts(id, serving) + cuts(id, out) / (out.length + 1) : serving.length + 1;
+      this.isHealthy(id) ? cuts(id) + this.#sourcesMissedBy(id) / (out.length + 1) : serving.length + 1;
     const ranks = new Map(ids.map((id) => [id, rankOf(id)]));
     return ids.toSorted((a, b) => (ranks.get(a) ?? 0) - (ranks.get(b) ?? 0));
+  }
+
+  /**
+   * How many members the node cannot reach that are out, but that a move may still need as sources. Only its own report
+   * counts, because nodes that hear different observers can disagree about the health of those members.
+   */
+  #sourcesMissedBy(id: string): number {
+    const { topology, peers } = this.#options;
+    const sources = topology.out.filter((other) => !topology.evacuated.includes(other));
+    if (id !== topology.self && !peers.sessions.has(id)) return sources.length;
+    return sources.filter((other) => this.#conditions.get(id)?.complaints.get(other)?.fault === 'unreachable').length;
   }
 
   /** Whether there is a fault that counts against the member. Taking members out would only add to an overload. */

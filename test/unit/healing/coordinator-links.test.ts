@@ -1,16 +1,37 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { MemberHealth } from '../../../node/membership/health.ts';
 
-it('prefers a member that reaches those that are out, but links between serving members matter more', () => {
-  const serving = ['n1', 'n2', 'n3', 'n4'];
+const serving = ['n1', 'n2', 'n3', 'n4'];
+
+/** The order that n4 chooses while n5 and n6 are out. `missed` lists whom each node reports as unreachable. */
+function orderWith(missed, { unhealthy = [], evacuated = [], heard = serving } = {}) {
   const health = new MemberHealth({
-    topology: { serving, out: ['n5', 'n6'] },
-    peers: { contacts: { watched: new Set(['n5', 'n6']) } },
+    topology: { self: 'n4', serving, out: ['n5', 'n6'], evacuated },
+    peers: { contacts: { watched: new Set(['n5', 'n6']) }, sessions: new Set(heard) },
     levels: { current: 5 },
     nowMs: () => 0,
   });
-  health.onCondition('n1', [Tag.condition, null, false, ['n2', 0, 'unreachable']]);
-  health.onCondition('n3', [Tag.condition, null, false, ['n5', 0, 'unreachable', 'n6', 0, 'unreachable']]);
-  expect(health.bestConnectedFirst(serving)).toEqual(['n4', 'n3', 'n1', 'n2']);
+  vi.spyOn(health, 'isHealthy').mockImplementation((id) => !unhealthy.includes(id));
+  for (const [by, ids] of Object.entries(missed))
+    health.onCondition(by, [Tag.condition, null, false, ids.flatMap((id) => [id, 0, 'unreachable'])]);
+  return health.bestConnectedFirst(serving);
+}
+
+it('prefers a member that reaches those that are out, but links between serving members matter more', () => {
+  expect(orderWith({ n1: ['n2'], n3: ['n5', 'n6'] })).toEqual(['n4', 'n3', 'n1', 'n2']);
+});
+
+it('chooses the same order whether or not it finds a source healthy', () => {
+  for (const unhealthy of [[], ['n5']])
+    expect(orderWith({ n1: ['n2', 'n5'], n3: ['n5'] }, { unhealthy })).toEqual(['n4', 'n3', 'n2', 'n1']);
+});
+
+it('ignores links to members that hold no partition', () => {
+  expect(orderWith({ n1: ['n5'] }, { evacuated: ['n5'] })).toEqual(serving);
+});
+
+it('does not assume that an unheard member reaches a dead source', () => {
+  const missed = { n1: ['n2', 'n5'], n2: ['n1', 'n5'], n4: ['n3', 'n5'] };
+  expect(orderWith(missed, { unhealthy: ['n5'], evacuated: ['n6'], heard: ['n1', 'n2'] })).toEqual(serving);
 });
