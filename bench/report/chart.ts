@@ -39,7 +39,7 @@ export function svgOf({ title, subtitle, x, y, lines, wide = false, marks = [] }
     backgroundColor: '#fff',
     textStyle: { fontFamily: 'sans-serif' },
     title: { text: title, subtext: subtitle, left: 10, top: 5, textStyle: { fontSize: 15 }, subtextStyle: { color: grey } },
-    legend: { bottom: 0, data: lines.map(({ name }) => name) },
+    legend: { bottom: 0, itemGap: 24, data: lines.map(({ name }) => name) },
     grid: { left: 70, right: 30, top: 75, bottom: 70 },
     xAxis: { ...axis(x), nameGap: 25 },
     yAxis: { ...axis(y), nameGap: 48 },
