@@ -33,6 +33,8 @@ const graceMs = {
   stopping: 30_000,
   restarting: 600_000,
 } as const;
+/** After a requested restart, delays are excused for this long. A new process has cold caches and must catch up. */
+const warmUpMs = 60_000;
 /** However short the setting is, a few late answers on a jittery network evacuate nothing. */
 const delayedMsMin = 5_000;
 /**
@@ -72,6 +74,7 @@ interface History {
   badBeforeAbsence: BadPeriod;
   provenMs: number;
   restartDebtMs: number;
+  warmUpLeftMs: number;
   grace: { readonly ms: number; usedMs: number };
 }
 
@@ -93,6 +96,7 @@ export class Absences {
     if (this.#excusedMs(node) > 0) history.bad = history.badBeforeAbsence;
     if (history.grace.ms === graceMs.stopping && this.#options.maintenance.remainingMs(node) === 0)
       history.restartDebtMs += Math.min(history.grace.ms, history.grace.usedMs);
+    if (history.grace.ms === graceMs.restarting) history.warmUpLeftMs = warmUpMs;
     history.grace = { ms: 0, usedMs: 0 };
   }
 
@@ -147,8 +151,9 @@ export class Absences {
 
   /** The time until a member that stays unhealthy counts as lost; infinite if self-healing is off. */
   lostInMs(node: string): number {
-    const waitMs = this.waitMs(node, this.#options.health.observedFaultOf(node));
-    return Math.ceil(Math.max(this.#excusedMs(node), waitMs - this.uselessForMs(node)));
+    const fault = this.#options.health.observedFaultOf(node);
+    const warmUpLeftMs = isOutage(fault) ? 0 : this.#historyOf(node).warmUpLeftMs;
+    return Math.ceil(Math.max(this.#excusedMs(node), warmUpLeftMs, this.waitMs(node, fault) - this.uselessForMs(node)));
   }
 
   /** How long this fault must last before it takes the member out. */
@@ -194,6 +199,7 @@ export class Absences {
     const flushMs = health.flushMsOf(node) ?? 0;
     if (Number.isFinite(flushMs)) this.#symptoms.add(node, 'slow-disk', flushMs);
     history.grace.usedMs += ms;
+    history.warmUpLeftMs = Math.max(0, history.warmUpLeftMs - ms);
     // The debt stays while the member is mostly useless, or every other stop would be excused again.
     if (fault === null && history.bad === none) history.restartDebtMs = Math.max(0, history.restartDebtMs - ms);
     if (fault === null) history.provenMs += ms;
@@ -215,6 +221,7 @@ export class Absences {
         badBeforeAbsence: none,
         provenMs: 0,
         restartDebtMs: 0,
+        warmUpLeftMs: 0,
         grace: { ms: graceMs.unmet, usedMs: 0 },
       };
       this.#histories.set(node, history);
