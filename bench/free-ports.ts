@@ -1,10 +1,11 @@
 /** Ports for servers that a benchmark or a test starts on this machine. */
 import { createServer } from 'node:net';
 
+/** Above 10080, the highest port that `fetch` and browsers refuse to connect to. */
+const portMin = 10_081;
 /**
  * Below the ephemeral port range. Otherwise an outgoing connection could take the port of a node that is briefly down.
  */
-const portMin = 10_000;
 const portMax = 32_000;
 
 /** Returns ports that are free on the loopback interface at the time of the call. */
