@@ -52,7 +52,8 @@ async function measure(results: Results, section: Section & { table: Table }, { 
   if (isTimed && machine().isInMemory === true)
     throw new Error(`${os.tmpdir()} is in memory; set TMPDIR to a directory on a disk`);
   say(`\n${section.name}: npm run bench -- ${command}`);
-  const timeoutMs = isTimed ? 1_000 * (2 * section.seconds + 60) : undefined;
+  // The limit only ends a run that hangs. On a slow machine, every target may use its whole warm-up time.
+  const timeoutMs = isTimed ? 1_000 * (6 * section.seconds + 60) : undefined;
   await results.measure(section.name, { command, ...originOfCheckout() }, timeoutMs);
 }
 
