@@ -24,6 +24,9 @@ function viewIn(greeting: Hello | Welcome): View | undefined {
 
 const hasList = (greeting: Hello | Welcome): boolean => viewIn(greeting)?.replicas !== undefined;
 
+/** A hello omits the replica list of a later view, so it does not show the sender's placement. */
+const hasLaterView = (greeting: Hello | Welcome): boolean => (viewIn(greeting)?.epoch ?? 1) > 1;
+
 export class PlacementIsOne implements Rule {
   readonly #findings: Findings;
   readonly #history: History;
@@ -43,13 +46,13 @@ export class PlacementIsOne implements Rule {
   }
 
   received({ from, process, message }: Observed): void {
-    if (isGreeting(message)) this.#greeted.add(`${process} ${from} ${hasList(message)}`);
+    if (isGreeting(message) && !hasLaterView(message)) this.#greeted.add(`${process} ${from} ${hasList(message)}`);
   }
 
   sent({ from, to, process, message, directory: { level, replicas } }: Observed): void {
     if (!this.#nodes.has(from) || !this.#nodes.has(to) || isOfSession(message) || this.#history.views.newest !== null)
       return;
-    if (isGreeting(message) && (viewIn(message)?.epoch ?? 1) > 1) return;
+    if (isGreeting(message) && hasLaterView(message)) return;
     const { view } = this.#history.placement;
     if (replicas !== undefined) {
       if (view.replicas === undefined) this.#history.placement = new Placement({ ...view, replicas });
