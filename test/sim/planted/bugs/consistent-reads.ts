@@ -73,7 +73,7 @@ export const consistentReadBugs: readonly PlantedBug[] = [
   scripted('keys-of-the-system', 'A client can read system keys at a timestamp.', {
     module: 'node/reserved/guard.ts',
     find: '$message[0] === Tag.getAt',
-    replace: 'false',
+    replace: '($message[0] === Tag.getAt && Boolean(false))',
   }),
   {
     name: 'keys-without-permission',

@@ -11,7 +11,12 @@ export const loadingBugs: readonly PlantedBug[] = [
     wrong: 'Nodes serve clients while blocks are loaded.',
     patches: [
       { module: loading, find: "$store.syncState.isLoading = $mark.phase !== 'open';", replace: '' },
-      { module: loading, in: 'refusalOf', find: "this.mark.phase === 'open'", replace: 'this.markVersion >= 0' },
+      {
+        module: loading,
+        in: 'refusalOf',
+        find: '!usesData.has($message[0])',
+        replace: "!usesData.has($message[0]) || this.mark.phase !== 'open'",
+      },
     ],
   },
   {
