@@ -56,6 +56,8 @@ async function block(isLogged: boolean): Promise<Stage> {
   const db = await connect({ nodes: urls.slice(2), timeoutMs: 60_000 });
   cleanUps.push(() => db.close());
   await untilWhole(db);
+  // A new cluster commits its timeline ID by itself, which would disturb the counts below.
+  await eventually('every node has the timeline ID', async () => (await db.status()).every((node) => node.reachable && node['line'] !== null));
   await db.set(key, 'before', { protocol: '2pc' });
   await eventually('nothing is under way', async () => {
     const status = await db.status();
