@@ -2,6 +2,9 @@
 import { expect, it } from 'vitest';
 import { journalSegmentBytes, runUnattended } from './unattended.ts';
 
+// A small buffer keeps its whole pool block alive. The heap limit assumes Node 20's block size; Node 26 has 64 KiB.
+Buffer.poolSize = 8_192;
+
 it('200 failures and returns lose no write, fail hardly a call, and leave nothing behind', async () => {
   const { calls, errors, footprints } = await runUnattended(1, 200);
   const [early, last] = footprints;
