@@ -57,7 +57,9 @@ async function block(isLogged: boolean): Promise<Stage> {
   cleanUps.push(() => db.close());
   await untilWhole(db);
   // A new cluster commits its timeline ID by itself, which would disturb the counts below.
-  await eventually('every node has the timeline ID', async () => (await db.status()).every((node) => node.reachable && node['line'] !== null));
+  await eventually('every node has the timeline ID', async () =>
+    (await db.status()).every((node) => node.reachable && node['line'] !== null),
+  );
   await db.set(key, 'before', { protocol: '2pc' });
   await eventually('nothing is under way', async () => {
     const status = await db.status();
