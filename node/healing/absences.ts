@@ -192,7 +192,9 @@ export class Absences {
     if (this.#isCutOff) return;
     const history = this.#historyOf(node);
     const isUseless = health.isOwnFault(node, fault);
-    history.bad = extended(history.bad, ms, isUseless, replaceAfterMs);
+    // An excused delay must not shorten the wait for an outage that follows it.
+    const isWarmingUp = isUseless && !isOutage(fault) && history.warmUpLeftMs > 0;
+    if (!isWarmingUp) history.bad = extended(history.bad, ms, isUseless, replaceAfterMs);
     if (!isOutage(fault)) history.delayed = extended(history.delayed, ms, isUseless, delayedMsMin);
     if (isUseless && fault !== null) this.#symptoms.add(node, fault, this.uselessForMs(node));
     // A long flush is nobody's fault while all disks stall together, or while load explains it.
