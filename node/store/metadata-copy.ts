@@ -2,6 +2,7 @@
  * A copy in memory of the table's few metadata rows, from which a corrupt one is rewritten. A running node rarely reads
  * these rows, so their corruption would otherwise show only when it keeps the node from starting.
  */
+import { unpooledCopy } from '../../client/wire/unpooled-copy.ts';
 import type { Put, Table } from '../runtime/runtime.ts';
 import { isMetadata, metadataBounds, soundValue } from './rows.ts';
 
@@ -42,6 +43,6 @@ export class MetadataCopy {
   #remember(key: Buffer, row: Buffer | null): void {
     const name = key.toString('latin1');
     if (row === null) this.#rows.delete(name);
-    else this.#rows.set(name, Buffer.from(row));
+    else this.#rows.set(name, unpooledCopy(row));
   }
 }

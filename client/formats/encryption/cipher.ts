@@ -9,6 +9,7 @@
  */
 import { hkdfSync } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
+import { unpooledCopy } from '../../wire/unpooled-copy.ts';
 import { batchedBytesMax, batchLength, decryptBatch, encryptBatch, type Message } from './ccm-batch.ts';
 import { tagBytes } from './ccm-blocks.ts';
 import { Ccm } from './ccm.ts';
@@ -145,7 +146,8 @@ export class Cipher {
     if (session === undefined) {
       const key = this.#keys[id.readUInt16BE(0)];
       if (key === undefined) return null;
-      session = { id, ccm: new Ccm(Buffer.from(hkdfSync('sha256', key, id, 'dtp-cluster session key', keyBytes))) };
+      const sessionKey = Buffer.from(hkdfSync('sha256', key, id, 'dtp-cluster session key', keyBytes));
+      session = { id: unpooledCopy(id), ccm: new Ccm(sessionKey) };
       this.#sessions.set(name, session);
     }
     return (this.#lastRead = session);

@@ -7,6 +7,7 @@ import { forgetUse } from '../../ranges/index-warnings.ts';
 import { routerOf } from '../../router-of.ts';
 import { GetCall } from '../../transaction/single.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
+import { unpooledCopy } from '../../wire/unpooled-copy.ts';
 import { ApiError, validationError } from '../api-error.ts';
 import type { Context } from '../context.ts';
 import { resume, trustMs } from './background.ts';
@@ -45,7 +46,7 @@ function remember(context: Context, name: string, stored: Value): Cached {
     // Otherwise the client would warn of writes that bypass a deleted index.
     for (const index of cached?.table.indexes ?? []) forgetUse(routerOf(context.db), name, index.name);
     const table = stored && new Table(decodeOf(name, stored) as TableDefinition, context.spaces.get(name));
-    cached = table ? { table, stored: Buffer.from(stored), trustedUntilMs: -Infinity } : undefined;
+    cached = table ? { table, stored: unpooledCopy(stored), trustedUntilMs: -Infinity } : undefined;
     cache.set(name, cached);
   }
   if (cached !== undefined) void resume(context, cached.table.definition);

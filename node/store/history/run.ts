@@ -5,6 +5,7 @@
  * hashes. Rows are looked up by number, so a missing row is detected, as is a damaged one.
  */
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
+import { unpooledCopy } from '../../../client/wire/unpooled-copy.ts';
 import type { Allocate, Put, Table } from '../../runtime/runtime.ts';
 import { bookkeepingPut, historyKey, soundValue } from '../rows.ts';
 import { behind, hasKey, noteAt, pack, packedBytes, packedIn, versionAt, type Note, type Packed } from './note.ts';
@@ -154,8 +155,9 @@ export class Run implements Notes {
       this.#damaged(this);
       return null;
     }
-    const row = packedIn(bytes);
-    if (bytes.length <= rowBytesTarget) this.#last = { at, row };
+    const isCached = bytes.length <= rowBytesTarget;
+    const row = packedIn(isCached || at === this.#rows ? unpooledCopy(bytes) : bytes);
+    if (isCached) this.#last = { at, row };
     return row;
   }
 }
