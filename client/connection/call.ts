@@ -15,7 +15,7 @@ import { DtpError, TransactionOutcomeUnknown } from '../wire/errors.ts';
 import { holderNamedIn } from '../wire/placement/hold-range.ts';
 import type { Failed } from '../wire/messages/messages.ts';
 import type { PacedCall } from './send-window.ts';
-import { fieldsOf } from '../wire/messages/fields.ts';
+import { fieldsOf, namesOf } from '../wire/messages/fields.ts';
 
 /** What keeps a request from getting on: nobody to send it to, or what a node said when it turned it down. */
 export type Obstacle = 'unreachable' | Failed;
@@ -158,7 +158,8 @@ export abstract class Call<R> implements Abortable {
       const told = `No replica could be reached until ${event}: ${this.router.describeNodes()}.`;
       return new DtpError(obstacle, this.subject + told, details, options);
     }
-    if (isForOverload(obstacle)) {
+    // A stalling node returns commits that wait in its queue, so these too have spent their time waiting for capacity.
+    if (isForOverload(obstacle) || namesOf(obstacle)['stalling'] === true) {
       const interruption = `${event}, because ${fieldsOf(obstacle).message}.${this.remark}`;
       return new DtpError(why, `${this.subject}Nothing was written: ${interruption}`, { ...details, interruption, overloaded: true }, options);
     }

@@ -11,7 +11,7 @@
 import { EventKind } from '../../../client/wire/messages/events.ts';
 import { addNames, fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
 import { limits } from '../../../client/wire/limits.ts';
-import { AbortReason, Tag, type Aborted, type Commit } from '../../../client/wire/messages/messages.ts';
+import { AbortReason, Tag, type Aborted, type Commit, type Failed } from '../../../client/wire/messages/messages.ts';
 import { ABORT, type Key, type Version } from '../../../client/wire/messages/transaction.ts';
 import { TransientSet } from '../../../client/wire/transient.ts';
 import { groupDown } from '../../membership/reachable.ts';
@@ -274,12 +274,16 @@ export class Commits {
    */
   turnAwayContended(why: string): void {
     this.#sendElsewhere(why, ({ client, waitsFor, mayFollow, answered }) =>
-      client.account !== undefined && !mayFollow && !answered && (waitsFor === 'keys' || waitsFor === 'lock' || waitsFor === 'range'));
+      client.account !== undefined && !mayFollow && !answered && (waitsFor === 'keys' || waitsFor === 'lock' || waitsFor === 'range'),
+    { stalling: true });
   }
 
-  #sendElsewhere(why: string, isChosen: (commit: PendingCommit) => boolean): void {
+  #sendElsewhere(why: string, isChosen: (commit: PendingCommit) => boolean, names?: { stalling: true }): void {
     const waiting = [...this.#pending].filter(isChosen);
-    for (const commit of waiting) this.#answers.tell(commit, [Tag.failed, commit.request, 'not-ready', why]);
+    for (const commit of waiting) {
+      const refusal: Failed = [Tag.failed, commit.request, 'not-ready', why];
+      this.#answers.tell(commit, names === undefined ? refusal : addNames(refusal, names));
+    }
     for (const commit of waiting) this.#leave(commit);
   }
 

@@ -141,6 +141,20 @@ describe('get, entry, set, delete', () => {
     expect(await world.failure(db.set('k', 1, { timeoutMs: 400 }))).toMatchObject({ code: 'unreachable' });
   });
 
+  it('report overload if a stalling node has returned the commit and the deadline passes', async () => {
+    const cluster = new FakeCluster();
+    const db = await cluster.connect();
+    for (const node of cluster.nodes) {
+      node.script = (message, session) => {
+        if (message[0] === Tag.commit) session.send([Tag.failed, message[1], 'not-ready', 'the node is stalling', { stalling: true }]);
+        return message[0] === Tag.commit;
+      };
+    }
+    const error = await cluster.world.failure(db.set('k', 1, { timeoutMs: 400 }));
+    expect(error).toMatchObject({ code: 'deadline-exceeded', definite: true, details: { overloaded: true } });
+    expect(new Set(cluster.received(Tag.commit).map(({ node }) => node)).size).toBeGreaterThan(1);
+  });
+
   it('carry the time that is left, and less than that for a commit, so that its answer comes in time', async () => {
     const cluster = new FakeCluster();
     const db = await cluster.connect({ timeoutMs: 4_000 });
