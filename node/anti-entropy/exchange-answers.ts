@@ -1,6 +1,7 @@
 /** The answering side of an exchange. Of what was asked it remembers nothing: whoever asks may begin anew at any time. */
 import { Tag, type Blocks, type Compare, type Descend, type List, type Pull } from '../../client/wire/messages/messages.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
+import { familyOf } from '../../client/wire/placement/families.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Store } from '../store/store.ts';
 import { Fingerprints, isBehind, rowBytes } from './exchange-leaf.ts';
@@ -142,7 +143,17 @@ export class Answers {
       const fingerprints = have === null ? null : new Fingerprints(have, request);
       const end = i + 1 === leaves.length ? until : null;
       let last: Key | null = null;
-      const recent = store.blocks.recentRows(partition, leaf, i === 0 ? after : null, have === null ? above : 0);
+      const start = i === 0 ? after : null;
+      // A family that takes several questions usually differs in its latest writes. Once the asker has pulled those, the digests
+      // match, and neither side reads the other rows.
+      const beginsLargeFamily = have === null && start === null && end !== null && familyOf(end) !== null;
+      for (const { key, version, checksum } of beginsLargeFamily ? store.blocks.latestWrites(partition, leaf) : []) {
+        if (isFull()) break;
+        others.push(key, version, checksum);
+        rows++;
+        bytes += rowBytes + key.length;
+      }
+      const recent = store.blocks.recentRows(partition, leaf, start, have === null && !beginsLargeFamily ? above : 0);
       for (const [key, row] of recent.rows) {
         if (end !== null && isBehind(key, end)) break;
         if (last !== null && isFull()) {

@@ -7,6 +7,8 @@
 import { BlockReader, BlockWriter, DamagedBlock } from '../../../client/formats/blocks/block.ts';
 import { LeafDigest } from '../../../client/formats/blocks/leaves.ts';
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
+import { fanout } from '../digests.ts';
+import type { OverlayEntry } from '../overlay.ts';
 import { soundRow, type Row } from '../rows.ts';
 import { scanPartition, type ScanSource } from './block-scan.ts';
 
@@ -23,6 +25,19 @@ export interface RecentRows {
 const limits = { rowsMax: 4_096, bytesMax: 1_024 * 1_024 } as const;
 const workPerSkippedRow = 1 / 4;
 const scratch = new BlockWriter(0);
+
+/** Some of the leaf's versions since the last checkpoint, roughly the newest first. Reads nothing from the table. */
+export function* latestWrites(
+  { overlay, digests }: ScanSource['versions'],
+  partition: number,
+  leaf: number,
+): Generator<OverlayEntry> {
+  let seen = 0;
+  for (const entry of overlay.latestIn(partition * digests.branchesPerPartition + Math.floor(leaf / fanout))) {
+    if (++seen > limits.rowsMax) return;
+    if (entry.version > 0 && digests.leafOf(entry.slot) === leaf) yield entry;
+  }
+}
 
 /** Null if the leaf is too large or damaged. `Versions.rows` reads it in pieces then, and reports the damage. */
 export function recentRows(source: ScanSource, partition: number, leaf: number, above: Version): RecentRows | null {
