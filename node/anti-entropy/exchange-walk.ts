@@ -320,7 +320,7 @@ export class Walk {
     this.#leaves.unshift(...rest);
   }
 
-  /** The peer has this version of a key, which is not newer than all that we have in the key's leaf. */
+  /** The peer has named this version of a key without sending its value. */
   #compareVersion(key: Key, version: Version, checksum: number): void {
     const { topology, store, conflicting } = this.#options;
     const head = store.head(key);

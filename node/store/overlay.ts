@@ -97,14 +97,6 @@ export class Overlay {
     return [...(this.#active.keysOf.get(branch) ?? []), ...(this.#frozen?.keysOf.get(branch) ?? [])];
   }
 
-  /** The entries of a branch, from the key that was added last. A key of both generations comes twice. */
-  *latestIn(branch: number): Generator<OverlayEntry> {
-    for (const generation of [this.#active, this.#frozen]) {
-      const keys = generation?.keysOf.get(branch) ?? [];
-      for (let i = keys.length - 1; i >= 0; i--) yield this.get(keys[i] as Key) as OverlayEntry;
-    }
-  }
-
   /** Ends the active generation and begins a new one. At most one is frozen at a time. */
   freeze(): Generation {
     invariant(this.#frozen === null, 'a generation of the overlay is frozen before the one before it is in the table');

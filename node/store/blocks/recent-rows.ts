@@ -26,17 +26,16 @@ const limits = { rowsMax: 4_096, bytesMax: 1_024 * 1_024 } as const;
 const workPerSkippedRow = 1 / 4;
 const scratch = new BlockWriter(0);
 
-/** Some of the leaf's versions since the last checkpoint, roughly the newest first. Reads nothing from the table. */
-export function* latestWrites(
+/** The leaf's versions since the last checkpoint, newest first. Reads nothing from the table. */
+export function latestWrites(
   { overlay, digests }: ScanSource['versions'],
   partition: number,
   leaf: number,
-): Generator<OverlayEntry> {
-  let seen = 0;
-  for (const entry of overlay.latestIn(partition * digests.branchesPerPartition + Math.floor(leaf / fanout))) {
-    if (++seen > limits.rowsMax) return;
-    if (entry.version > 0 && digests.leafOf(entry.slot) === leaf) yield entry;
-  }
+): OverlayEntry[] {
+  const keys = new Set(overlay.keysOf(partition * digests.branchesPerPartition + Math.floor(leaf / fanout)));
+  return Array.from(keys, (key) => overlay.get(key) as OverlayEntry)
+    .filter(({ version, slot }) => version > 0 && digests.leafOf(slot) === leaf)
+    .sort((a, b) => b.version - a.version);
 }
 
 /** Null if the leaf is too large or damaged. `Versions.rows` reads it in pieces then, and reports the damage. */

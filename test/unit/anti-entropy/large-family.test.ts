@@ -55,6 +55,16 @@ it('commits that were just missed are repaired without reading the family, altho
   expect(pair.saidWith(Tag.pull).flatMap(([, , keys]) => keys)).toHaveLength(3);
 });
 
+it('a key that is rewritten counts among the latest writes', () => {
+  const pair = withFamily();
+  for (let n = 4_000; n < rows; n++) for (const side of [pair.a, pair.b]) side.write(keyOf(n), 20);
+  pair.b.write(keyOf(4_400), 30);
+  pair.a.exchange.peerUp('n2');
+  pair.run(5_000);
+  expect(pair.areEqual).toBe(true);
+  expect(pair.saidWith(Tag.list)).toHaveLength(2);
+});
+
 it('the latest writes hide no older difference in a family', () => {
   const pair = withFamily();
   pair.b.write(keyOf(4_000), 20);
