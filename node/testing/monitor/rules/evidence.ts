@@ -368,6 +368,11 @@ function followsFrom(
     const isKnown = !promises.has(ballot) || !isOfNonVoters(ballot);
     const hasAccepted = (member: string): boolean => isItself(member) || accepted.get(ballot)?.has(member) === true;
     if (proposed === decision && isAccepted(prepared, isKnown, hasAccepted)) return true;
+    // A batch across groups has the name of a member, whose home may be the other group. Once both groups have denied
+    // it, it can never commit, and a node that found no record stores the abort in the home that the client named.
+    const isDenied = !isKnown && (vote ?? 0) === 0 && proposed === ABORT && decision === ABORT;
+    const maySwapHome = prepared.protocol === 'dtp' && prepared.groups.length === 2;
+    if (isDenied && maySwapHome && isMajority(prepared.groups.slice(1), hasAccepted)) return true;
   }
   const own = proposals.get(ballotName({ round: 0, proposer: node })) ?? null;
   if (node === prepared.coordinator && mayDecideAlone(prepared, decision, votes, own)) return true;

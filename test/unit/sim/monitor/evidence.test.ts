@@ -179,3 +179,35 @@ describe('the rule is broken', () => {
     expect(stage.failures).toEqual([expect.stringMatching(/reports to a client that it is a commit at 5/)]);
   });
 });
+
+describe('an abort that only the second group of a batch has accepted', () => {
+  /** The groups are n2, n3, n4 and n1, n2, n4. The recovering node is n4. */
+  function failuresAfter(votes: Record<string, number>, acceptor: string | null = 'n1'): string[] {
+    const view = viewOf(4, 64);
+    const placement = new Placement(view);
+    const keys = Array.from({ length: 500 }, (_, i) => `k${i}`);
+    const keyWithout = (node: string): Key => keys.find((key) => !placement.groupOf(placement.partitionOf(key)).includes(node)) as Key;
+    stage = open(view);
+    says('n1', prepare(bodyOf(keyWithout('n1'), keyWithout('n3'))));
+    for (const [node, vote] of Object.entries(votes)) {
+      if (node === 'n4') says(node, ok(vote));
+      else tells(node, 'n4', promise(1, 'n4', vote));
+    }
+    tells('n4', 'n1', accept(1, 'n4', ABORT));
+    if (acceptor !== null) tells(acceptor, 'n4', accepted(1, 'n4'));
+    says('n4', decide(ABORT));
+    return stage.failures;
+  }
+
+  it('is valid if both groups have denied the batch', () => {
+    expect(failuresAfter({ n1: 0, n2: 0 })).toEqual([]);
+  });
+
+  it('is a violation without those denials, or without a majority of acceptances', () => {
+    const violation = expect.stringContaining('n4 reports the decision, an abort');
+    expect(failuresAfter({ n1: 0 })).toContainEqual(violation);
+    expect(failuresAfter({ n1: 0, n2: 5 })).toContainEqual(violation);
+    expect(failuresAfter({ n1: 0, n2: 0, n4: 5 })).toContainEqual(violation);
+    expect(failuresAfter({ n1: 0, n2: 0 }, null)).toContainEqual(violation);
+  });
+});
