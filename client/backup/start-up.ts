@@ -1,18 +1,11 @@
 /** The option `backup` of `open`: waits for the series, restores it into an empty database, and then streams. */
-import type { RawCluster } from './cluster.ts';
-import { BackupFault, TargetBusy } from './fault.ts';
-import { closeIfEmpty, loadStateOf, reopen } from './load/close.ts';
-import { restoreCluster, restoreFrom } from './restore-cluster.ts';
-import { checkRights, withLock, type Job } from './run.ts';
+import { BackupFault } from './fault.ts';
+import { restoreAtOpen } from './restore-at-open.ts';
+import type { Job } from './run.ts';
 import { isTransient } from './schedule.ts';
-import { Catalog } from './stream/catalog.ts';
 import { Continuous, type ContinuousOptions } from './stream/continuous.ts';
 import { NotOwner } from './stream/ownership.ts';
-import { pickMoment } from './stream/pick.ts';
-import { readRecords, recordRestore, restoreRecord, type Records } from './stream/records.ts';
-import { runPattern } from './stream/runs.ts';
-import { checkUnreserved, Reserved } from './stream/standbys.ts';
-import type { Target } from './target.ts';
+import { restoreRecord } from './stream/records.ts';
 
 export interface StartUpOptions extends ContinuousOptions {
   readonly waitMs?: number | undefined;
@@ -21,7 +14,6 @@ export interface StartUpOptions extends ContinuousOptions {
 
 /** Twice the time in which the lease of a dead writer ends. */
 const waitMsDefault = 120_000;
-const pollMs = 500;
 /** How long a database with data waits for a store that does not answer, and for its first backup. */
 const patienceMs = 10_000;
 
@@ -73,90 +65,20 @@ export class StartUp {
     const job = this.#job;
     return this.continuous.keep((own) =>
       job.connect(job.target.signal, async (cluster) => {
-        const { isEmpty, records } = await this.#stateOf(cluster);
-        if (this.#options.drill === true) return this.#drill(cluster, isEmpty, records);
-        if (isEmpty) return this.#fill(cluster, own);
+        const records = await restoreAtOpen(job, cluster, {
+          isDrill: this.#options.drill === true,
+          untilMs: this.#untilMs,
+          own,
+          isReady: () => this.#isReady,
+          checkWait: () => this.#checkWait(),
+        });
+        if (records === undefined) return;
         this.#hadData = true;
         // A restored database becomes the owner only with its first run.
         this.#isOwn = records.positions.length > 0 || !records.facts.has(restoreRecord);
         void this.#readyAfterPatience(() => this.#isOwn);
       }),
     );
-  }
-
-  /** A database whose owner has deleted all keys is not empty in this sense. */
-  async #stateOf(cluster: RawCluster): Promise<{ isEmpty: boolean; records: Records }> {
-    const { phase, line } = await loadStateOf(cluster);
-    const records = await readRecords(cluster, line);
-    if (phase !== 'open' || records.facts.get(restoreRecord)?.pending !== undefined) return { isEmpty: true, records };
-    const isUsed =
-      records.reports.get(this.#job.target.name)?.isWriting === true ||
-      [...records.facts.values()].some(({ isBlank }) => isBlank === false);
-    try {
-      return { isEmpty: !isUsed && (await cluster.emptyAt()) !== null, records };
-    } catch (error) {
-      // Another process of the application may just have begun the restore.
-      const now = await loadStateOf(cluster);
-      if (now.phase === 'open' && now.line === line) throw error;
-      return this.#stateOf(cluster);
-    }
-  }
-
-  async #drill(cluster: RawCluster, isEmpty: boolean, { isDrill }: Records): Promise<void> {
-    const { target, onNote } = this.#job;
-    if (isEmpty) await restoreFrom(cluster, target, { drill: true, onNote });
-    else if (!isDrill)
-      throw new BackupFault('refused', 'a drill needs an empty directory, and this one has a database.');
-  }
-
-  /** The lock is held from before the restore, so the former owner cannot have written anything after it. */
-  async #fill(cluster: RawCluster, own: (held: Target) => Promise<void>): Promise<void> {
-    const { target, onNote } = this.#job;
-    for (let attempt = 0; (await this.#stateOf(cluster)).isEmpty; attempt++) {
-      const restoreAndOwn = async (held: Job): Promise<void> => {
-        await this.#restore(held);
-        await own(held.target);
-      };
-      try {
-        return await withLock(this.#job, restoreAndOwn, { lock: 'stream', waits: false });
-      } catch (error) {
-        if (this.#isReady) return;
-        if (error instanceof TargetBusy && attempt === 0) onNote(`Waiting for the owner of ${target.path} to stop.`);
-        if (error instanceof TargetBusy && target.nowMs < this.#untilMs) {
-          await target.sleep(error instanceof Reserved ? error.waitMs : pollMs);
-          continue;
-        }
-        if ((await this.#stateOf(cluster)).isEmpty) await closeIfEmpty(cluster);
-        if (error instanceof TargetBusy) this.#checkWait();
-        throw error;
-      }
-    }
-  }
-
-  async #restore(job: Job): Promise<void> {
-    const { target, onNote } = job;
-    const catalog = await Catalog.of(target.folder());
-    await checkUnreserved(target, catalog, []);
-    // A writer of 0.4.0 knows only the lock for backups.
-    if (catalog.runs.length === 0 && !target.holds('backup'))
-      return withLock(job, (held) => this.#restore(held), { waits: false });
-    return job.connect(target.signal, async (cluster, onProgress) => {
-      if (!(await this.#stateOf(cluster)).isEmpty) return;
-      if (await catalog.isEmpty()) return reopen(cluster).then(() => checkRights(job, cluster));
-      await closeIfEmpty(cluster);
-      const { phase, line } = await loadStateOf(cluster);
-      const records = await readRecords(cluster, line);
-      const pending = phase === 'closing' ? undefined : records.facts.get(restoreRecord)?.pending;
-      const picked = await pickMoment(target.folder(), pending?.at, { run: pending?.run, onProgress, onNote });
-      const run = runPattern.exec(picked.cut?.branch ?? '')?.[0];
-      await recordRestore(cluster, records, { pending: { run, at: picked.manifest.instant } });
-      const { keys } = await restoreCluster(cluster, picked, {
-        onProgress,
-        onNote,
-        dataDirectory: target.options.dataDirectory,
-      });
-      onNote(`Restored ${keys} keys as of ${picked.manifest.time} from ${target.path}.`);
-    });
   }
 
   #checkWait(): void {

@@ -91,9 +91,9 @@ export const backupBugs: readonly PlantedBug[] = [
     wrong: 'A new machine restores while the former owner still writes.',
     patches: [
       {
-        module: 'client/backup/start-up.ts',
-        find: "withLock(this.$job, $work, { lock: 'stream', waits: false })",
-        replace: "this.#restore(this.$job).then(() => withLock(this.$job, $work, { lock: 'stream', waits: false }))",
+        module: 'client/backup/restore-at-open.ts',
+        find: "withLock($job, $work, { lock: 'stream', waits: false })",
+        replace: "restore($job).then(() => withLock($job, $work, { lock: 'stream', waits: false }))",
       },
     ],
   },
