@@ -46,7 +46,9 @@ const table = [
 
 function runsInLongSuite(file) {
   if (file.endsWith('.long.test.ts')) return true;
-  return file.endsWith('.test.ts') && /from '[./]+[/]effort[.]ts'/.test(readFileSync(path.join(root, file), 'utf8'));
+  return (
+    file.endsWith('.test.ts') && /from '[./]+[/](effort|nodes)[.]ts'/.test(readFileSync(path.join(root, file), 'utf8'))
+  );
 }
 
 /** The parts by their names, each with its files. */

@@ -267,6 +267,11 @@ export class Node {
     return this.#part.status.report;
   }
 
+  /** Much cheaper than `status`, for a caller that asks after every event. */
+  get isInSync(): boolean {
+    return this.#store.syncState.status === null;
+  }
+
   /** This node's digest of each partition it keeps, for comparing replicas. */
   digests(): Map<number, string> {
     const digests = new Map<number, string>();

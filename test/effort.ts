@@ -4,6 +4,7 @@ const isLong = process.env['DTP_CLUSTER_PARTS'] !== undefined;
 /** The number of seeds, inputs or rounds in `npm test` and in the long tests. */
 const efforts = {
   // Whole clusters under virtual time.
+  'nodes for tests of the API': [1, 3],
   'covering seeds': [1, 90],
   'seeds that failed once': [0, 100],
   'fresh seeds': [0, 1_000],

@@ -5,7 +5,7 @@ import type { Environment, Release } from './environment.ts';
 export const protocolVersion = 2;
 
 /** `version` must match package.json. */
-export const presentRelease = { version: '0.5.0', protocolVersion, level: 5 } as const satisfies Release & {
+export const presentRelease = { version: '0.6.0', protocolVersion, level: 6 } as const satisfies Release & {
   version: string;
 };
 
@@ -13,6 +13,7 @@ export const presentRelease = { version: '0.5.0', protocolVersion, level: 5 } as
 export const firstTagOfLevel3 = 160;
 export const firstTagOfLevel4 = 200;
 export const firstTagOfLevel5 = 240;
+export const firstTagOfLevel6 = 280;
 
 /** Assumed for a node that reports no release. */
 export const firstRelease = { version: '0.1.0', protocolVersion: 1, level: 1 } as const satisfies Release & {

@@ -158,21 +158,21 @@ describe('dtp upgrade', () => {
     const { cluster } = await up(made);
     const status = await cluster.dtp('status');
     expect(status.stdout).toMatch(
-      /^The cluster is at level 1, and could be at level 5: the level rises automatically in 2[34] h/m,
+      /^The cluster is at level 1, and could be at level 6: the level rises automatically in 2[34] h/m,
     );
     const [open] = lines((await cluster.dtp('upgrade', '--json')).stdout);
-    const nodes = config.nodes.map(({ id }) => ({ id, version: '0.5.0', level: 5 }));
+    const nodes = config.nodes.map(({ id }) => ({ id, version: '0.6.0', level: 6 }));
     expect(open).toEqual({ nodes, level: 1, levelMax: 5, heldBackBy: [], risesInMs: expect.any(Number) as number });
 
     const finished = await cluster.dtp('upgrade', '--finish');
     expect(finished).toMatchObject({ code: 0, stderr: '' });
-    expect(finished.stdout).toContain('The cluster is at level 5');
+    expect(finished.stdout).toContain('The cluster is at level 6');
     await eventually(
       'all nodes have the new level',
       async () => !(await cluster.dtp('status')).stdout.includes('level 1'),
     );
     const [closed] = lines((await cluster.dtp('upgrade', '--json')).stdout);
-    expect(closed).toEqual({ nodes, level: 5, levelMax: 5, heldBackBy: [], risesInMs: null });
+    expect(closed).toEqual({ nodes, level: 6, levelMax: 6, heldBackBy: [], risesInMs: null });
   });
 
   it('names a node that is missing', async () => {

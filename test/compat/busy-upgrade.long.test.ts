@@ -76,7 +76,7 @@ it('no call fails, each job and run takes effect once, and the stream restores e
   await replace('n4', 'present');
   await replace('n5', 'present', 'kill');
   await replace('n2', 'present');
-  expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 5 });
+  expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 6 });
   await reached('the level is 5');
   await (await Machine.joining(cluster, 'n6', cluster.node('n3'))).start();
   await untilInPlace(db, ['n1', 'n2', 'n3', 'n4', 'n5', 'n6'], 3);

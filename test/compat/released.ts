@@ -17,11 +17,12 @@ const run = promisify(execFile);
 /** The oldest release. All later releases must be compatible with it, and benchmarks compare against it. */
 export const firstRelease = '73634b6';
 
-/** 0.2.0, 0.3.0 and 0.4.0. */
+/** 0.2.0 to 0.5.0. */
 export const secondRelease = '16a9803';
 export const thirdRelease = 'cc3bc00c';
 export const fourthRelease = '767f5eee';
-export const latestRelease = fourthRelease;
+export const fifthRelease = '5a6693cc';
+export const latestRelease = fifthRelease;
 
 /** The importable modules and the programs. The rest of the tree is tests and benchmarks. */
 const sources = ['client', 'node', 'test/sim/testing.ts'];

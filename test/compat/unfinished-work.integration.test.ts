@@ -138,6 +138,6 @@ it('a member that 0.4.0 evacuated gets its share back after the upgrade', async 
     expect(await db.count(['row'])).toBe(50);
   }
   await untilView(db, 'n2 is back', ({ members, change }) => members[1].out === undefined && change === null);
-  expect(await db.finishUpgrade()).toMatchObject({ level: 5 });
+  expect(await db.finishUpgrade()).toMatchObject({ level: 6 });
   expect(await db.count(['row'])).toBe(50);
 });

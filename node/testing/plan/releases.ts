@@ -12,6 +12,7 @@ export const releases = {
   second: { protocolVersion: 2, level: 2 },
   third: { protocolVersion: 2, level: 3 },
   fourth: { protocolVersion: 2, level: 4 },
+  fifth: { protocolVersion: 2, level: 5 },
   present: { protocolVersion, level: presentRelease.level },
   next: { protocolVersion, level: presentRelease.level + 1 },
 } as const satisfies Record<string, Release>;
@@ -21,7 +22,7 @@ export const releaseNames = Object.keys(releases) as ReleaseName[];
 
 /**
  * Either all processes run the current release, or several releases run side by side and change, as in an upgrade.
- * `previous` mixes only the last two.
+ * `previous` mixes only the current release and the two before it.
  */
 export const mixtures = ['present', 'both', 'previous'] as const;
 export type Mixture = (typeof mixtures)[number];
@@ -42,12 +43,13 @@ export interface ReleasesPlan {
 
 /** The current release is tested most. */
 const drawn: readonly Mixture[] = ['present', 'present', 'both'];
-const lastTwo: readonly ReleaseName[] = ['fourth', 'present'];
+const recent: readonly ReleaseName[] = ['fourth', 'fifth', 'present'];
 const exchanges: readonly (readonly ReleaseName[])[] = [
   ['first', 'present'],
   ['second', 'present'],
   ['third', 'present'],
-  lastTwo,
+  ['fourth', 'present'],
+  ['fifth', 'present'],
   ['present', 'next'],
   releaseNames,
 ];
@@ -67,7 +69,7 @@ export function drawMixture(random: Random): Mixture {
 
 export function drawReleases(random: Random, nodes: number, mixture: Mixture): ReleasesPlan {
   if (mixture === 'present') return allOf(mixture, nodes);
-  const exchanged = mixture === 'previous' ? lastTwo : random.pick(exchanges);
+  const exchanged = mixture === 'previous' ? recent : random.pick(exchanges);
   const mixed = Array.from({ length: nodes }, () => random.pick(exchanged));
   // A large cluster nearly always has a node of the first release and so keeps the ring. Old programs must meet a chain
   // too.

@@ -57,7 +57,7 @@ export const usage = `usage: npm run sim -- [options]
 ${wrapped([...faults.keys()], 84).map((line) => `                      ${line}`).join('\n')}
                       or none
   --protocol <names>  commit protocols, separated by commas: ${commitProtocols.join(', ')} (default: set by the seed)
-  --release <name>    present; previous: mixed with 0.4.0; both: with older and newer releases (default: set by the seed)
+  --release <name>    present; previous: with 0.4.0 and 0.5.0; both: with older and newer releases (default: set by the seed)
   --nodes <count>     number of nodes, up to ${limits.membersMax} (default: set by the seed)
   --endorsed          short runs with three replicas, in which most commits are endorsed
   --heals             the cluster replaces absent members (default: set by the seed)

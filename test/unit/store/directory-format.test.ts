@@ -73,8 +73,8 @@ describe('a data directory', () => {
     ],
     [
       'a level that it does not support',
-      { format: 5, level: 6, uses: [] },
-      /belongs to a cluster at feature level 6; this version supports level 5/,
+      { format: 5, level: 7, uses: [] },
+      /belongs to a cluster at feature level 7; this version supports level 6/,
     ],
   ];
   it.each(unsupportedLabels)('with %s is left unchanged', (_what, fields, message) => {

@@ -9,7 +9,12 @@
  */
 import { namesOf, fieldsOf } from '../../../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../../../client/wire/messages/messages.ts';
-import { firstTagOfLevel3, firstTagOfLevel4, firstTagOfLevel5 } from '../../../../client/wire/release.ts';
+import {
+  firstTagOfLevel3,
+  firstTagOfLevel4,
+  firstTagOfLevel5,
+  firstTagOfLevel6,
+} from '../../../../client/wire/release.ts';
 import { getOrAdd } from '../get-or-add.ts';
 import type { History } from '../history.ts';
 import type { Findings, Observed, Rule } from '../rule.ts';
@@ -129,6 +134,7 @@ export class LevelsAreKept implements Rule {
   #levelOf(message: Message): number {
     // These came with protocol version 2 and leave nothing on disk.
     if (message[0] === Tag.stopping || message[0] === Tag.farewell || message[0] === Tag.gather) return 1;
+    if (message[0] >= firstTagOfLevel6) return 6;
     if (message[0] >= firstTagOfLevel5 || 'onlyIn' in namesOf(message)) return 5;
     if (message[0] === Tag.scan && 'keys' in namesOf(message)) return 5;
     if (message[0] >= firstTagOfLevel4) return 4;
