@@ -2,6 +2,7 @@
 import { checkName, missingAwait, participantError, usedTooLate } from '../layers/join/participant.ts';
 import { recoveryOptionNames, recoveryOptionsOf, type RecoveryOptions } from '../layers/join/participant.ts';
 import type { Branch, BranchContext, Ending, Participant } from '../layers/join/participant.ts';
+import { noteSuccess, noteUnanswered } from '../layers/join/suspects.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
@@ -90,6 +91,7 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
         };
         const answer = await this.#post(action, body, action === 'call' ? 'open' : 'tried', context.signal);
         [state, token] = [action === 'call' ? 'open' : 'reserved', answer['token']];
+        if (action !== 'call') noteSuccess(this);
         return answer['result'] as Result;
       } catch (error) {
         if (state === 'open') loss = { error };
@@ -169,7 +171,8 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
       [status, text] = [response.status, await response.text()];
     } catch (error) {
       const problem = `${action} got no answer from ${url.origin} (${messageOf((error as Error).cause ?? error)}).`;
-      throw participantError('unreachable', this.name, problem, 'Check that the service is running.', error);
+      const advice = 'Check that the service is running.';
+      throw noteUnanswered(participantError('unreachable', this.name, problem, advice, error), this);
     }
     const answer = parseObject(text);
     const refusal = expected !== undefined && status === 409 ? answer?.['state'] : undefined;
@@ -189,20 +192,23 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
       const advice = 'Pass valid credentials in the headers option.';
       throw participantError('not-allowed', this.name, `${action} was answered with status ${status}.`, advice, cause);
     }
-    if (status >= 500 || status === 429) {
-      const advice = "Check the service's log.";
-      const error = participantError(
-        'unavailable',
-        this.name,
-        `${action} was answered with status ${status}.`,
-        advice,
-        cause,
-      );
-      throw new DtpError(error.code, error.message, { ...error.details, status }, { cause });
-    }
+    if (status >= 500 || status === 429) throw this.#unavailable(action, status, cause);
     if (status !== 200 || answer === undefined || (expected !== undefined && answer['state'] !== expected))
       throw this.#badAnswer(action, `status ${status} and an unexpected body`, cause);
     return answer;
+  }
+
+  /** With 500 the service itself has failed on this request, and with 429 it asks for a pause. The others come from a gateway. */
+  #unavailable(action: Action, status: number, cause: unknown): DtpError {
+    const problem = `${action} was answered with status ${status}.`;
+    const { code, message, details } = participantError('unavailable', this.name, problem, "Check the service's log.");
+    const error = new DtpError(
+      code,
+      message,
+      { ...details, status, ...(status === 500 && { outage: false }) },
+      { cause },
+    );
+    return status > 500 ? noteUnanswered(error, this) : error;
   }
 
   #badAnswer(action: Action, what: string, cause?: unknown): DtpError {

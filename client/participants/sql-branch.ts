@@ -4,7 +4,8 @@
  */
 import { noteConnectionError } from '../layers/join/lost-connection.ts';
 import { missingAwait, participantError, usedTooLate } from '../layers/join/participant.ts';
-import type { Branch, BranchContext, Decision, Ending } from '../layers/join/participant.ts';
+import type { Branch, BranchContext, Decision, Ending, Participant } from '../layers/join/participant.ts';
+import { noteSuccess } from '../layers/join/suspects.ts';
 import type { DtpError } from '../wire/errors.ts';
 import type { BranchGuard, SqlConnection, SqlDriver } from './sql-driver.ts';
 
@@ -13,6 +14,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   readonly session: string | undefined;
   instance: string | undefined;
   checkEnd?: () => void;
+  readonly #owner: Pick<Participant, 'pending'>;
   readonly #participant: string;
   readonly #decides: boolean;
   readonly #name: string;
@@ -26,14 +28,15 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   #refusal: DtpError | null = null;
 
   constructor(
-    { name: participant, decides }: { readonly name: string; readonly decides: boolean },
+    owner: Pick<Participant, 'name' | 'decides' | 'pending'>,
     name: string,
     driver: SqlDriver<Handle>,
     connection: SqlConnection<Handle>,
     context: BranchContext,
   ) {
-    this.#participant = participant;
-    this.#decides = decides;
+    this.#owner = owner;
+    this.#participant = owner.name;
+    this.#decides = owner.decides === true;
     this.session = connection.session;
     this.#name = name;
     this.#driver = driver;
@@ -75,7 +78,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
       return await statement();
     } catch (error) {
       if (this.#driver.isTransient(error)) transient = error;
-      throw noteConnectionError(error);
+      throw noteConnectionError(error, this.#owner);
     } finally {
       // In this order, so that the rollback finds the connection idle.
       this.#running--;
@@ -111,7 +114,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
       if (this.#state === 'uncertain') this.#state = 'prepared';
     } catch (error) {
       if (this.#driver.isTransient(error)) this.#context.retry(error);
-      throw this.#driver.explain(error) ?? noteConnectionError(error);
+      throw this.#driver.explain(error) ?? noteConnectionError(error, this.#owner);
     }
   }
 
@@ -130,6 +133,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
     } else if (this.#state !== 'prepared' || !(await this.#connection.finish(this.#name, decision)))
       throw new Error(`branch ${this.#name} cannot be finished on its own connection`);
     this.#finished();
+    if (decision === 'commit') noteSuccess(this.#owner);
     return decision;
   }
 

@@ -54,8 +54,7 @@ export class DecidingBranch {
     this.#registration = register(db, participant);
     const hooks = hooksAfter(attempt, this.#router.environment, () => this.#abandon());
     this.handle = this.#begin(hasOtherBranches, hooks);
-    this.handle.catch(noteConnectionError);
-    this.handle.catch((error: unknown) => this.fail(error));
+    this.handle.catch((error: unknown) => this.fail(noteConnectionError(error, participant)));
   }
 
   /** The transaction cannot commit any more, even if its function catches the error. */
@@ -122,7 +121,7 @@ export class DecidingBranch {
       decision = failure === null ? 'commit' : await this.#ask(begun);
       const version = await this.#release(begun, decision);
       if (failure === null || decision === 'commit') return { kind: 'committed', version };
-      const error = noteConnectionError(failure.error);
+      const error = noteConnectionError(failure.error, this.participant);
       return begun.branch.isTransient?.(error) === true ? { kind: 'retry', cause: error } : { kind: 'failed', error };
     } catch (cause) {
       this.#registration.recovery.takeOver(begun.name);

@@ -58,7 +58,7 @@ export class JoinedBranch {
     this.#hooks = hooksAfter(attempt, this.#router.environment, (outcome) => this.#conclude(outcome));
     this.#beginning = this.#begin(hasOtherBranches);
     this.handle = this.#beginning.then(({ branch }) => branch.handle);
-    this.handle.catch((error: unknown) => (this.#failure = { error: noteConnectionError(error) }));
+    this.handle.catch((error: unknown) => (this.#failure = { error: noteConnectionError(error, participant) }));
   }
 
   /** A failed join fails the transaction even if the function caught the error. */

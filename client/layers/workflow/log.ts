@@ -30,7 +30,7 @@ export type Changer = (tx: Transaction, stored: Run) => Change | Promise<Change>
 interface Fallible {
   readonly timeoutMs: number | undefined;
   readonly around: <R>(commit: () => Promise<R>) => Promise<R>;
-  readonly otherwise: (error: unknown) => Changer;
+  readonly otherwise: (error: unknown) => Promise<Changer>;
 }
 
 interface Committed {
@@ -132,9 +132,9 @@ export class Log {
         ? this.#persist(() => once(changer))
         : fallible
             .around(() => once(changer, fallible.timeoutMs))
-            .catch((error: unknown) => {
+            .catch(async (error: unknown) => {
               if (error instanceof Superseded) throw error;
-              const instead = fallible.otherwise(error);
+              const instead = await fallible.otherwise(error);
               return this.#persist(() => once(instead));
             }));
       if (run.turn !== this.run.turn) throw new Superseded();

@@ -181,7 +181,7 @@ export function signal(
       throw new DtpError(
         'overloaded',
         `Run ${rows.id} of workflow ${rows.workflow} has ${limit} unread signals. ${advice}`,
-        { limit, advice },
+        { limit, advice, outage: false },
       );
     }
     addSignal(hookTx, rows, run, channel, content);

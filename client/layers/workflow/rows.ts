@@ -98,6 +98,8 @@ export interface OpenStep extends StepRecord {
   readonly due?: Due | undefined;
   /** The attempts that count towards `maxAttempts`. */
   readonly failures?: number;
+  /** See `Suspicions` in queue/worker/outage.ts. */
+  readonly suspicions?: number;
   readonly error?: string;
   readonly isStuck?: boolean;
   /** The step took effect, but its result cannot be stored. */

@@ -7,7 +7,7 @@ import { withPredictedResults } from '../calls/results.ts';
 import { isTransient, type Consumer } from '../queue/worker/consumer.ts';
 import { errorText } from '../queue/error-text.ts';
 import { setOrigin, withOrigin } from '../queue/rows/origin.ts';
-import { isA, isOutage } from '../queue/worker/outage.ts';
+import { attemptsUsedBy, isA, isRefusal, looksLikeOutage, suspicionsAfter } from '../queue/worker/outage.ts';
 import { PermanentError, RetryLater } from '../queue/queue.ts';
 import { Superseded, type Change, type Changer, type Log } from './log.ts';
 import { owesUndo, type Pending } from './replay.ts';
@@ -84,7 +84,8 @@ export const backoffOf = (consumer: Consumer, { backoffMs, backoffMaxMs }: StepS
 
 function kindOf(error: unknown, step: Pending): FailureKind {
   if (isA(error, PermanentError)) return 'final';
-  if (step.kind === 'transaction' && isOutage(error)) return 'postponed';
+  if (isRefusal(error)) return 'counted';
+  if (step.kind === 'transaction' && looksLikeOutage(error)) return 'postponed';
   if (isA(error, DtpError)) {
     // `details.run`: the step has signalled a run that is unknown or finished.
     if (refusals.includes(error.code) || error.details['run'] !== undefined) return 'final';
@@ -137,8 +138,17 @@ export class StepAttempt {
     return this.#log.commit(step, change, {
       timeoutMs: step.timeoutMs,
       around: (commit) => this.#inContext(commit),
-      otherwise: (error) => this.#failure(error, kindOf(error, step)),
+      otherwise: (error) => this.#transactionFailure(error),
     });
+  }
+
+  async #transactionFailure(error: unknown): Promise<Changer> {
+    const { consumer, run } = this.#log;
+    const kind = kindOf(error, this.#step);
+    if (kind !== 'postponed') return this.#failure(error, kind);
+    const key = tokenOf(run, this.#step.label);
+    const suspicions = await suspicionsAfter(consumer, error, key, this.#earlier?.suspicions);
+    return this.#failure(error, attemptsUsedBy(suspicions) > 0 ? 'counted' : kind, suspicions);
   }
 
   async #outside(): Promise<void> {
@@ -203,14 +213,14 @@ export class StepAttempt {
     return { end: endOf(this.#step, { ...this.#record, ...ending }) };
   }
 
-  #failure(thrown: unknown, kind: FailureKind): Changer {
+  #failure(thrown: unknown, kind: FailureKind, suspicions = 0): Changer {
     if (this.#isAbandoned) throw new Superseded();
     const { consumer, rows } = this.#log;
     const step = this.#step;
     if (isA(thrown, RetryLater)) return this.#later(thrown);
     consumer.report(thrown, rows.id);
     const record = { ...this.#record, error: errorText(thrown) };
-    const failures = (this.#earlier?.failures ?? 0) + Number(kind === 'counted');
+    const failures = (this.#earlier?.failures ?? 0) + (attemptsUsedBy(suspicions) || Number(kind === 'counted'));
     const maxAttempts = step.isUndo ? Infinity : (step.maxAttempts ?? this.#settings.maxAttempts);
     if (!step.isUndo && (kind === 'final' || (kind === 'counted' && failures >= maxAttempts)))
       return () => ({ end: endOf(step, { ...record, ...codeField(thrown) }) });
@@ -219,7 +229,7 @@ export class StepAttempt {
     const isStuck = awaitsOperator || kind === 'bug' || (isUnlimited && record.attempts >= stuckAfterAttempts);
     const delayMs = awaitsOperator ? undefined : backoffOf(consumer, this.#settings, record.attempts);
     return this.#retry(
-      { ...record, failures, isStuck, awaitsOperator, ...(awaitsOperator && { tookEffect: true }) },
+      { ...record, failures, suspicions, isStuck, awaitsOperator, ...(awaitsOperator && { tookEffect: true }) },
       delayMs,
     );
   }

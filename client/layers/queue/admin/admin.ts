@@ -25,6 +25,7 @@ function keysOf(queue: QueueName | string): QueueKeys {
 const attemptFields: readonly string[] = [
   'failures',
   'outages',
+  'suspicions',
   'batchMax',
   'lostLeases',
   'excusedLeases',

@@ -80,6 +80,8 @@ export interface Envelope {
   readonly failures?: number;
   /** Attempts that failed because the cluster or a joined database was unavailable. */
   readonly outages?: number;
+  /** See `Suspicions` in worker/outage.ts. */
+  readonly suspicions?: number;
   /** The largest batch in which the job may run, after a larger one did not fit into a transaction. */
   readonly batchMax?: number;
   readonly lostLeases?: number;

@@ -5,7 +5,7 @@ import type { Transaction } from '../../transaction.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { errorText } from '../error-text.ts';
 import { identityOf, withOrigin } from '../rows/origin.ts';
-import { isOutage } from './outage.ts';
+import { isRefusal, looksLikeOutage, suspicionsAfter } from './outage.ts';
 import { attemptsOf, idOf, timeOf, type AttemptError, type Envelope } from '../rows/rows.ts';
 
 export interface DeadLetter {
@@ -60,8 +60,7 @@ export class DeadLetterHook {
     let isRunning = false;
     tx.attempt().afterOutcome((outcome) => {
       if (outcome.kind === 'committed') this.#errors.delete(serial);
-      if (outcome.kind === 'failed' && !isOutage(outcome.error) && (isRunning || !isTransient(outcome.error)))
-        this.#errors.set(serial, [...errors.slice(-roundsMax), outcome.error]);
+      if (outcome.kind === 'failed') void this.#noteFailure(serial, outcome.error, isRunning);
     });
     if (errors.length >= roundsMax) return new Error('onDeadLetter did not commit', { cause: errors.at(-1) });
     isRunning = true;
@@ -73,5 +72,13 @@ export class DeadLetterHook {
       isRunning = false;
     }
     return undefined;
+  }
+
+  async #noteFailure(serial: string, error: unknown, isInListener: boolean): Promise<void> {
+    const errors = this.#errors.get(serial) ?? [];
+    const counts = looksLikeOutage(error)
+      ? (await suspicionsAfter(this.#consumer, error, serial, errors.length)) > 0
+      : isInListener || isRefusal(error) || !isTransient(error);
+    if (counts) this.#errors.set(serial, [...errors.slice(-roundsMax), error]);
   }
 }

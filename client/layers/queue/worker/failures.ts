@@ -5,7 +5,7 @@ import { isTransient, type Consumer } from './consumer.ts';
 import { DeadLetterHook, type DeadLetterListener } from './dead-letters.ts';
 import { errorText, stackOf } from '../error-text.ts';
 import { interruptionBy, isTagged } from './lease.ts';
-import { isA } from './outage.ts';
+import { isA, type Suspicions } from './outage.ts';
 import { put, putInLane } from '../rows/place.ts';
 import { PermanentError, RetryLater } from '../queue.ts';
 import { release } from './release.ts';
@@ -32,8 +32,13 @@ export interface Failure {
   readonly kind: 'counted' | 'final' | 'postponed' | 'lost';
 }
 
-/** What a failed attempt is due to. `other` is for example a schema that refuses the message, or a saga's missing step. */
-export type Fault = 'job' | 'outage' | 'other';
+export interface Fault {
+  /** What a failed attempt is due to. `other` is for example a schema that refuses the message, or a saga's missing step. */
+  readonly kind: 'job' | 'outage' | 'other';
+  /** 2 if the previous failure was taken for an outage, and has turned out to be the job's too. */
+  readonly attempts?: number;
+  readonly suspicions?: Suspicions;
+}
 
 /** Decides within the transaction that records the failure. Sagas have a policy of their own. */
 export type FailurePolicy = (
@@ -81,12 +86,13 @@ export class Failures {
     const { failures = 0, outages = 0 } = claim.envelope;
     // A workflow's message can start below 0, which shortens the backoff in workers of 0.4.0.
     const postponements = Math.max(0, claim.envelope.postponements ?? 0);
-    const isAtFault = fault === 'job';
+    const { attempts = 1, suspicions = 0 } = fault;
+    const isAtFault = fault.kind === 'job';
     const counts = isAtFault
-      ? { failures: failures + 1, postponements: 0 }
+      ? { failures: failures + attempts, postponements: 0, ...(attempts > 1 && { outages: Math.max(0, outages - 1) }) }
       : {
           postponements: postponements + 1,
-          ...(fault === 'outage' && { outages: outages + 1, ...interruptionBy(claim.lease) }),
+          ...(fault.kind === 'outage' && { outages: outages + 1, ...interruptionBy(claim.lease) }),
           ...(isA(thrown, Error) && isTransient(thrown) && interruptionBy(claim.lease)),
         };
     const kind = !isAtFault ? 'postponed' : isA(thrown, PermanentError) ? 'final' : 'counted';
@@ -97,13 +103,13 @@ export class Failures {
       unmarkStuck(tx, keys, claim.envelope);
       if (isA(thrown, RetryLater)) return this.#retry(tx, claim, { ...claim.envelope, ...forRetry }, thrown.delayMs);
       if (claim.envelope.isGap === true) return this.#retry(tx, claim, claim.envelope, 0);
-      const failure = this.#failure({ ...claim.envelope, ...counts }, thrown, kind);
+      const failure = this.#failure({ ...claim.envelope, ...counts, suspicions }, thrown, kind);
       if (await this.#gaveUp(tx, claim, failure)) return;
       if (!isAtFault) tx.set(keys.stuck(claim.envelope.serial), true, { expireInMs: stuckMarkerMs });
       const { backoffMs, backoffMaxMs } = this.#settings;
       const delayMs = doubledMs(
         backoffMs * (1 + this.#consumer.random() / 4),
-        isAtFault ? failures : postponements,
+        isAtFault ? failures + attempts - 1 : postponements,
         isAtFault ? backoffMaxMs : Math.min(backoffMaxMs, postponeMsMax),
       );
       await this.#retry(tx, claim, failure.envelope, delayMs);

@@ -9,7 +9,7 @@ import type { Consumer } from './consumer.ts';
 import type { Failures, Fault } from './failures.ts';
 import { isCancellation, jobCancelled, leaseLost } from './lease.ts';
 import { causeOfJobs, identityOf, withOrigin } from '../rows/origin.ts';
-import { clusterAnswers, codeOf, isA, isOutage, isTimeout } from './outage.ts';
+import { clusterAnswers, attemptsUsedBy, codeOf, isA, isTimeout, looksLikeOutage, suspicionsAfter } from './outage.ts';
 import { Progress } from './progress.ts';
 import { decodeMessage, RetryLater, type Queue } from '../queue.ts';
 import { attemptsOf, idOf, timeOf } from '../rows/rows.ts';
@@ -220,7 +220,7 @@ export class JobRun<Message> {
     if (!isIntended) consumer.report(failure.error, this.subject);
     if (this.#state === 'completed') return;
     this.#state = 'failed';
-    const fault = failure.isAtFault ? await this.#faultOf(failure.error) : 'other';
+    const fault = failure.isAtFault ? await this.#faultOf(failure.error) : { kind: 'other' as const };
     const record = (): Promise<void> =>
       failures.record(this.claim, failure.error, fault, this.forRetry).catch((error: unknown) => {
         // The record may be waiting for a held key, and other jobs need not wait with it.
@@ -231,8 +231,14 @@ export class JobRun<Message> {
   }
 
   async #faultOf(error: unknown): Promise<Fault> {
-    if (isOutage(error)) return 'outage';
-    return isTimeout(error) && !this.#isRevoked && !(await clusterAnswers(this.consumer)) ? 'outage' : 'job';
+    if (looksLikeOutage(error)) {
+      const { serial, suspicions: before } = this.claim.envelope;
+      const suspicions = await suspicionsAfter(this.consumer, error, serial, before);
+      const attempts = attemptsUsedBy(suspicions);
+      return attempts > 0 ? { kind: 'job', attempts, suspicions } : { kind: 'outage', suspicions };
+    }
+    const isClusterDown = isTimeout(error) && !this.#isRevoked && !(await clusterAnswers(this.consumer));
+    return { kind: isClusterDown ? 'outage' : 'job' };
   }
 
   /** Decodes a message or a saga's input. Another version of the program may have a schema that accepts it. */

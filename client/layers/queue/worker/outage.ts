@@ -1,6 +1,6 @@
 /** Tells the failures of the cluster or a joined database from those of a job. */
 import { DtpError, type ErrorCode } from '../../../wire/errors.ts';
-import { isLostConnection } from '../../join/lost-connection.ts';
+import { isSpecificToJob, unansweredIn } from '../../join/suspects.ts';
 import type { Consumer } from './consumer.ts';
 
 const outageCodes: readonly (ErrorCode | undefined)[] = [
@@ -30,11 +30,33 @@ export const codeOf = (error: unknown): ErrorCode | undefined => (isA(error, Dtp
 /** Whether the call has waited for a key that is held until a joined database reports its decision. */
 export const metHeldKey = (error: unknown): boolean => isA(error, DtpError) && error.details['held'] !== undefined;
 
-/** A joined HTTP service that answers 500 is running, and may fail on this job every time. */
-const isServiceFailure = (error: unknown): boolean => isA(error, DtpError) && error.details['status'] === 500;
+/** The error has the code of an outage, but a running system has refused the request, and may do so every time. */
+export const isRefusal = (error: unknown): boolean => isA(error, DtpError) && error.details['outage'] === false;
 
-export const isOutage = (error: unknown): boolean =>
-  (outageCodes.includes(codeOf(error)) && !isServiceFailure(error)) || metHeldKey(error) || isLostConnection(error);
+export const looksLikeOutage = (error: unknown): boolean =>
+  (outageCodes.includes(codeOf(error)) && !isRefusal(error)) || metHeldKey(error) || unansweredIn(error) !== undefined;
+
+/**
+ * How many failures of a job or step in a row have looked like an outage, although the participant was serving others. An outage that
+ * has just ended leaves the same picture once. So the first such failure counts only when a second confirms it.
+ */
+export type Suspicions = number;
+
+/** The number of attempts that the latest of those failures uses up. */
+export const attemptsUsedBy = (suspicions: Suspicions): number => (suspicions < 2 ? 0 : suspicions === 2 ? 2 : 1);
+
+/** Takes an error that looks like an outage, and resolves to 0 if it is one. Never rejects. */
+export async function suspicionsAfter(
+  consumer: Consumer,
+  error: unknown,
+  job: string,
+  before: Suspicions = 0,
+): Promise<Suspicions> {
+  const sleep = (ms: number): ReturnType<Consumer['timer']> => consumer.timer(ms);
+  const inquiry = { job, wasSuspected: before > 0, nowMs: consumer.router.nowMs(), sleep };
+  // A commit with an unknown outcome may have succeeded.
+  return codeOf(error) !== 'outcome-unknown' && (await isSpecificToJob(error, inquiry)) ? before + 1 : 0;
+}
 
 /** The cause can be an outage, a held key, or slow code of the application. */
 export const isTimeout = (error: unknown): boolean =>
