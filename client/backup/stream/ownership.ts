@@ -1,13 +1,19 @@
 /** Whether a database may add to a series. Only recorded facts decide that (docs/how-backups-work.md). */
+import { accessKey } from '../../wire/auth/access-record.ts';
+import type { Version } from '../../wire/messages/transaction.ts';
+import { dueMsOf } from '../../wire/values/expiry.ts';
 import { otherOrigin } from '../backup.ts';
 import type { RawCluster } from '../cluster.ts';
-import { BackupFault } from '../fault.ts';
+import { BackupFault, unlessDamaged } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import { draftName, manifestName } from '../manifest.ts';
-import { Catalog, type Branch } from './catalog.ts';
+import type { Pair } from '../rows.ts';
+import { Catalog, type Branch, type Tail } from './catalog.ts';
 import { streamName } from './files.ts';
+import { segmentsOf } from './plan.ts';
 import { hasPruningGuard } from './pruning-guard.ts';
 import { readRecords, restoreRecord, type Records } from './records.ts';
+import { runPattern } from './runs.ts';
 
 /** The series belongs to another database. */
 export class NotOwner extends BackupFault {
@@ -60,7 +66,7 @@ export async function checkOwner(cluster: RawCluster, standing: Standing, isStar
   const { catalog, records, head } = standing;
   const { series } = catalog;
   if (records.isDrill) throw drillRefusal(series.path);
-  if (head === null || (await hasAllChanges(standing, isStartUp)) || (await isBlank(catalog))) return;
+  if (head === null || (await hasAllChanges(cluster, standing, isStartUp)) || (await isBlank(catalog))) return;
   const advice = `Start a new series in another directory. If this database has lost its data, restore it first. ${handOver(series.path)}`;
   const isRelated =
     records.positions.some(({ run }) => catalog.runs.includes(run)) || records.source?.startsWith(head.line);
@@ -75,7 +81,8 @@ export async function checkOwner(cluster: RawCluster, standing: Standing, isStar
 }
 
 /** Walks back from the newest branch through those that have changed nothing. */
-async function hasAllChanges({ catalog, records, head }: Standing, isStartUp: boolean): Promise<boolean> {
+async function hasAllChanges(cluster: RawCluster, standing: Standing, isStartUp: boolean): Promise<boolean> {
+  const { catalog, records, head } = standing;
   const restored = records.facts.get(restoreRecord)?.link;
   const [sourceLine, sourceAt] = records.source?.split('@') ?? [];
   const hasOwned = records.positions.some(({ run }) => catalog.runs.includes(run));
@@ -92,10 +99,46 @@ async function hasAllChanges({ catalog, records, head }: Standing, isStartUp: bo
     const isSource = restored === undefined || !branch.isRun ? sourceLine === line : restored.branch === id;
     if (isSource && !hasOwned && Number(sourceAt) >= Math.max(branch.begin.instant, Math.min(upTo, tail.changed)))
       return tail.hasStream || lastRun !== null || isStartUp;
-    if (tail.changed > 0 || !start?.parent || start.isHandover || (hasOwned && start.parent.loaded)) return false;
+    const fork = await forkFrom(standing, branch);
+    if (fork !== undefined && fork >= Math.min(upTo, tail.changed)) return true;
+    if (!start?.parent || start.isHandover || !(await changesNothing(cluster, branch, tail))) return false;
     [branch, upTo] = [await catalog.branch(start.parent.branch), start.parent.at];
   }
   return false;
+}
+
+/** The version at which this database's own runs have left the branch, if they descend from it. */
+async function forkFrom({ catalog, records }: Standing, { id, isRun }: Branch): Promise<Version | undefined> {
+  let run = catalog.runs.findLast((name) => records.positions.some((position) => position.run === name));
+  while (run !== undefined && runPattern.test(run) && (!isRun || run > id)) {
+    const parent = (await catalog.branch(run))?.start?.parent;
+    if (parent?.branch === id) return parent.at;
+    run = parent?.branch;
+  }
+  return undefined;
+}
+
+/**
+ * Whether the run has at most deleted keys that this database does not have either. A node deletes expired keys by
+ * itself, so even a machine whose application wrote nothing may have such changes.
+ */
+async function changesNothing(cluster: RawCluster, branch: Branch, tail: Tail): Promise<boolean> {
+  if (tail.changed === 0) return true;
+  const nowMs = cluster.wallMsAt((await cluster.origin()).at);
+  const isLive = ([, row]: Pair): boolean => row !== undefined && (dueMsOf(row.value, row.version) ?? Infinity) > nowMs;
+  const to = { branch: branch.id, at: tail.changed, changed: tail.changed };
+  const check = async (): Promise<boolean> => {
+    for await (const segment of segmentsOf({ branch, from: branch.begin.instant, to })) {
+      const content = await branch.files.read(segment);
+      if (content instanceof BackupFault) return false;
+      const rows = content.rows.filter(({ key, version }) => key !== accessKey || version > branch.begin.instant);
+      if (rows.some(({ value }) => value !== null)) return false;
+      for await (const pairs of cluster.lookUp([rows.toSorted((a, b) => (a.key < b.key ? -1 : 1))]))
+        if (pairs.some(isLive)) return false;
+    }
+    return true;
+  };
+  return (await unlessDamaged(check())) === true;
 }
 
 /** Whether the series has no key and no change, so that nothing in it needs protection. */
