@@ -18,6 +18,8 @@ export interface Folder {
   occupied?(names: readonly string[]): Promise<string[]>;
   /** The sizes of the files, NaN if unknown. Only on S3. */
   sizes?(): Promise<Map<string, number>>;
+  /** When the store received each file, by its own clock. Only on S3. */
+  uploadTimes?(): Promise<Map<string, number>>;
   /** A lasting folder on this machine that belongs to this one. Only on S3. */
   cache?(): Promise<Folder | null>;
   /** Null if there is no such file. A range is cut off at the end of the file. */

@@ -6,8 +6,9 @@ import { BackupFault, damaged } from '../fault.ts';
 import { manifestName } from '../manifest.ts';
 import { timeMsOf } from '../series-names.ts';
 import { pointOf, type Branch, type Catalog, type Point, type Tail } from './catalog.ts';
+import { precedesUndatedChange, Readings, stepBetween, type Reading } from './clock-steps.ts';
 import type { Segment } from './files.ts';
-import type { Cut } from './runs.ts';
+import { runPattern, type Cut } from './runs.ts';
 
 export type At = Version | Date;
 
@@ -32,6 +33,23 @@ export const cutOf = ({ id }: Branch, { stored, idleUntil }: Tail, at: Version):
 
 /** Null if no branch covers the moment. Without `at`, the newest moment. `run` limits it to a run and its ancestors. */
 export async function locate(catalog: Catalog, at: At | undefined, run?: number | string): Promise<Located | null> {
+  const seen: Branch[] = [];
+  const first = await search(catalog, at, run, seen);
+  if (!(at instanceof Date)) return first;
+  const from = seen.findIndex((each) => (first === null ? msAfter(each.begin, at) >= 0 : each.id === first.cut.branch));
+  const history = seen.filter((each, place) => place === from || (each.isRun && (from < 0 || place < from))).reverse();
+  const found = await afterClockSteps(catalog, at, first, { history, isAncestry: run !== undefined });
+  const branch = history.find(({ id }) => id === found?.cut.branch);
+  return found !== null && branch !== undefined && (await precedesUndatedChange(branch, found.point)) ? null : found;
+}
+
+/** Takes the recorded times to increase. `seen` gets the branches that it has looked at, newest first. */
+async function search(
+  catalog: Catalog,
+  at: At | undefined,
+  run: number | string | undefined,
+  seen: Branch[],
+): Promise<Located | null> {
   const unreadable: string[] = [];
   const untilMs = at === undefined ? Infinity : msOf(at);
   const branches =
@@ -43,6 +61,7 @@ export async function locate(catalog: Catalog, at: At | undefined, run?: number 
   let next: Branch | undefined;
   let nearby: Located | null | undefined;
   for await (const branch of branches) {
+    seen.push(branch);
     if (at === undefined || msAfter(branch.begin, at) >= 0) {
       const tail = await catalog.tail(branch);
       const located = (point: Point): Located => ({ point, cut: cutOf(branch, tail, point.instant) });
@@ -56,13 +75,79 @@ export async function locate(catalog: Catalog, at: At | undefined, run?: number 
         nearby = point === null && standsFor(branch, tail, at as At, next) ? located(tail.end) : null;
         if (nearby !== null) checkUnreadable(tail.hasStream ? Date.parse(tail.end.time) : -Infinity);
       }
-      // An older run may still cover the moment, if the clock of this one was behind.
+      // An older run may still cover the moment, if one of their clocks was wrong.
       if (!branch.isRun) break;
     }
     next = branch;
   }
   if (nearby === undefined) checkUnreadable(-Infinity);
   return nearby ?? null;
+}
+
+/**
+ * Follows the history from the first answer to its end, in case a clock was set back and the time comes again. Rejects
+ * if it does, unless the store's clock tells which of the two was the real time.
+ */
+async function afterClockSteps(
+  catalog: Catalog,
+  at: Date,
+  first: Located | null,
+  { history, isAncestry }: { history: readonly Branch[]; isAncestry: boolean },
+): Promise<Located | null> {
+  const readings = new Readings(catalog);
+  const rivals: Located[] = [];
+  let [answer, isPassed, asksStore] = [first, true, true];
+  let last: Reading | undefined;
+  const endOf = async (branch: Branch, next?: Branch): Promise<Located | null> => {
+    const tail = await catalog.tail(branch);
+    const isAnswer = msAfter(tail.end, at) >= 0 && standsFor(branch, tail, at, next);
+    return isAnswer ? { point: tail.end, cut: cutOf(branch, tail, tail.end.instant) } : null;
+  };
+  for (const [place, branch] of history.entries()) {
+    const { begin, start } = branch;
+    const tail = await catalog.tail(branch);
+    const forkAt = (isAncestry ? history[place + 1]?.start?.parent?.at : undefined) ?? Infinity;
+    // A restarted database begins its run with a reading of its earlier run.
+    let reached = place > 0 && start?.parent && !start.parent.loaded ? begin.instant : begin.instant - 1;
+    if (place === 0 && msAfter(begin, at) >= 0) reached = (first?.point ?? tail.end).instant - 1;
+    for await (const reading of readings.of(branch, reached)) {
+      if (isPassed && last !== undefined && msAfter(last, at) <= 0) {
+        asksStore &&= ((await last.storedMs()) ?? Infinity) < at.getTime();
+        const step = await stepBetween(last, reading, asksStore);
+        if (step !== null && step.fromMs < at.getTime()) {
+          if (answer !== null && msAfter(answer.point, at) === 0 && !step.isCorrection) rivals.push(answer);
+          [answer, isPassed] = [null, false];
+        }
+      }
+      const point = isPassed
+        ? null
+        : pointIn({ from: reached, to: reading.instant, timeMs: Date.parse(reading.time) }, at);
+      if (point !== null && point.instant <= forkAt) {
+        isPassed = true;
+        answer = reading.isBegin
+          ? await endOf((last as Reading).branch, branch)
+          : { point, cut: cutOf(branch, tail, point.instant) };
+      }
+      [last, reached] = [reading, reading.instant];
+    }
+  }
+  if (!isPassed) answer = await endOf((last as Reading).branch);
+  if (rivals.length > 0) throw occursTwice(catalog, at, rivals[0] as Located, answer);
+  return answer;
+}
+
+function occursTwice({ series }: Catalog, at: Date, before: Located, after: Located | null): BackupFault {
+  return new BackupFault('refused', (option) => {
+    const choice = ({ cut }: Located): string =>
+      option('at', cut.at) + (runPattern.test(cut.branch) ? ` with ${option('run', parseInt(cut.branch))}` : '');
+    return (
+      `${series.path} cannot tell which moment ${at.toISOString()} is, because the clock of its writer was set back. ` +
+      `For that time by the clock before the change, pass ${choice(before)}. ` +
+      (after === null
+        ? 'By the clock after the change, that time is not stored.'
+        : `For that time by the clock after the change, which is right if it was a correction, pass ${choice(after)}.`)
+    );
+  });
 }
 
 /** Whether the end of the branch is the answer for a later moment, which is before the `next` branch. */

@@ -1,0 +1,124 @@
+/**
+ * Finds the places in a series where the writer's clock was set back, after which some times occur twice.
+ *
+ * The series has a version and a time for the end of each file. A step shows in three ways: the time goes back, the
+ * versions get ahead of the time, or the time stops being ahead of the store's (docs/how-backups-work.md).
+ */
+import { ticksPerMs, wallMsOf } from '../../wire/instants.ts';
+import type { Version } from '../../wire/messages/transaction.ts';
+import { clockToleranceMs, leadingRate } from '../../wire/version-lead.ts';
+import { BackupFault } from '../fault.ts';
+import type { Folder } from '../folder.ts';
+import { streamLease } from '../s3/lease.ts';
+import { endOf, type Branch, type Catalog, type Point } from './catalog.ts';
+import { nameOf } from './files.ts';
+
+/** What the writer's clock showed at a version. */
+export interface Reading extends Point {
+  readonly branch: Branch;
+  /** The branch has no state before it. */
+  readonly isBegin: boolean;
+  /** When the store received it, by the store's clock. Undefined on a disk, which has no clock of its own. */
+  readonly storedMs: () => Promise<number | undefined>;
+}
+
+/** The times after `fromMs` occur again. */
+export interface Step {
+  readonly fromMs: number;
+  /** The store's clock shows that the writer's was fast before the step, and right after it. */
+  readonly isCorrection: boolean;
+}
+
+/** Clocks that differ by less agree: versions may lead by a second, and the store counts whole seconds. */
+const toleranceMs = 2 * clockToleranceMs;
+/** A running writer takes a backup each day, so versions that are further apart have jumped with a clock. */
+const elapsedMsMax = 86_400_000;
+
+const timeOf = ({ time }: Point): number => Date.parse(time);
+const leadOf = (point: Point): number => wallMsOf(point.instant) - timeOf(point);
+/** A run's name has the store's time at its start. */
+const startedMsOf = ({ id }: Branch): number => parseInt(id.slice(-28, -16), 16);
+
+export class Readings {
+  readonly #catalog: Catalog;
+  readonly #uploads = new Map<string, Promise<Map<string, number> | undefined>>();
+
+  constructor(catalog: Catalog) {
+    this.#catalog = catalog;
+  }
+
+  /** Those of the branch that come after this version, in order. */
+  async *of(branch: Branch, after: Version): AsyncGenerator<Reading, void> {
+    const { series } = this.#catalog;
+    const { begin, files, isRun } = branch;
+    const tail = await this.#catalog.tail(branch);
+    const reading = (point: Point, storedMs: Reading['storedMs']): Reading => {
+      after = point.instant;
+      return { ...point, branch, isBegin: point === begin, storedMs };
+    };
+    const startedMs = isRun && series.isRemote === true ? startedMsOf(branch) : undefined;
+    if (begin.instant > after) yield reading(begin, () => Promise.resolve(startedMs));
+    for await (const segment of files.after(after))
+      yield reading(endOf(segment), async () => (await this.#uploadsIn(segment.chunk))?.get(nameOf(segment)));
+    if (tail.end.instant > after) yield reading(tail.end, () => this.#heartbeatMs(branch));
+  }
+
+  async #heartbeatMs({ files }: Branch): Promise<number | undefined> {
+    const kept = (await this.#uploadsIn(files.folder))?.get('heartbeat.json');
+    if (kept !== undefined) return kept;
+    const leased = [...((await this.#uploadsIn(this.#catalog.series.folder(streamLease.folder)))?.values() ?? [])];
+    return leased.length === 0 ? undefined : Math.max(...leased);
+  }
+
+  #uploadsIn(folder: Folder): Promise<Map<string, number> | undefined> {
+    const known = this.#uploads.get(folder.path) ?? Promise.resolve((folder.stored ?? folder).uploadTimes?.());
+    this.#uploads.set(folder.path, known);
+    return known;
+  }
+}
+
+/** NaN if the store's time is unknown. */
+const skewOf = async (reading: Reading): Promise<number> => timeOf(reading) - ((await reading.storedMs()) ?? NaN);
+
+/**
+ * Null if there is no step between two consecutive readings, or if the clock was right before it. `asksStore`: also
+ * looks for a step that only the store's clock reveals.
+ */
+export async function stepBetween(earlier: Reading, later: Reading, asksStore: boolean): Promise<Step | null> {
+  const elapsedMs = (later.instant - earlier.instant) / ticksPerMs / leadingRate;
+  const hasGainedLead =
+    earlier.branch.line === later.branch.line &&
+    leadOf(later) - leadOf(earlier) > toleranceMs &&
+    elapsedMs <= elapsedMsMax;
+  const fromMs = timeOf(later) - (hasGainedLead ? elapsedMs : 0);
+  const stepMs = timeOf(earlier) - fromMs;
+  const isVisible = stepMs > toleranceMs;
+  if (!isVisible && !asksStore) return null;
+  const before = await skewOf(earlier);
+  if (before > toleranceMs) {
+    const after = await skewOf(later);
+    const storedMs = timeOf(earlier) - before;
+    if (isVisible && Math.abs(after) <= toleranceMs) return { fromMs: storedMs, isCorrection: true };
+    if (isVisible) return { fromMs: Math.min(fromMs, storedMs), isCorrection: false };
+    // A slow upload looks the same, so this proves nothing.
+    return after <= toleranceMs && before - after > toleranceMs ? { fromMs: storedMs, isCorrection: false } : null;
+  }
+  const wasRight = Math.abs(before) <= toleranceMs && stepMs > 3 * toleranceMs;
+  return isVisible && !wasRight ? { fromMs, isCorrection: false } : null;
+}
+
+/**
+ * Versions that are ahead of the clock stand still while the node is down. So the time of a change is unknown if it was
+ * made then, and before the run that stored it had started. Resolves to whether such a change follows the point.
+ */
+export async function precedesUndatedChange(branch: Branch, point: Point): Promise<boolean> {
+  const { start, begin, files } = branch;
+  if (!start?.parent || timeOf(point) >= startedMsOf(branch) - toleranceMs) return false;
+  const { value: first } = await files.after(begin.instant).next();
+  if (first === undefined || Math.max(leadOf(begin), leadOf(endOf(first))) <= toleranceMs) return false;
+  const startedAt = first.to - Math.max(0, first.timeMs - startedMsOf(branch)) * leadingRate * ticksPerMs;
+  const content = await files.read(first);
+  // The restore itself reports a damaged file.
+  if (content instanceof BackupFault) return false;
+  return content.rows.some(({ version }) => point.instant < version && version <= startedAt);
+}
