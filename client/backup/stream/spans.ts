@@ -6,7 +6,7 @@ import { Catalog, endOf, pointOf, type Branch, type Point } from './catalog.ts';
 import { streamName, type Segment } from './files.ts';
 import { afterEndMsMax, msAfter } from './locate.ts';
 import { missingAfter } from './plan.ts';
-import { backupsBefore, readOldest } from './runs.ts';
+import { backupsBefore, readOldest, readStart } from './runs.ts';
 
 /** The ends of a gap are not part of it, unless it ends the stream. */
 export interface Span {
@@ -65,9 +65,17 @@ export async function spansOf(series: Folder, verifies = false): Promise<Span[]>
     spans.push(...copies);
     previous = branch;
   }
-  const isPruned =
-    spans.some(({ fault }) => fault !== undefined) && (await namesInSeries(series))[0] !== catalog.backups[0];
-  return isPruned ? spansOf(series, verifies) : spans;
+  const isOutdated = spans.some(({ fault }) => fault !== undefined) && (await hasChanged(catalog));
+  return isOutdated ? spansOf(series, verifies) : spans;
+}
+
+/** Whether a writer has pruned the series, or stored the first file of a run, since the catalog read them. */
+async function hasChanged(catalog: Catalog): Promise<boolean> {
+  const { series, backups, runs } = catalog;
+  if ((await namesInSeries(series))[0] !== backups[0]) return true;
+  for (const run of runs)
+    if ((await catalog.branch(run))?.start === null && (await readStart(series, run)) !== null) return true;
+  return false;
 }
 
 /** Oldest first. */
@@ -92,7 +100,9 @@ async function spansOfBranch(
   const first = isReached ? begin : bases[0];
   const spans: Span[] = [];
   if (isExpired && first === undefined) return spans;
-  if (isRun && (start === null || (first?.instant !== begin.instant && !isExpired))) {
+  // A writer stores the start of its run after the first backup, and before anything else. It may also die in between.
+  const isUnstarted = start === null && first !== undefined && tail.idleUntil === begin;
+  if (isRun && !isUnstarted && (start === null || (first?.instant !== begin.instant && !isExpired))) {
     const what =
       start === null
         ? `${files.folder.path}/start/run is missing or damaged`
