@@ -54,7 +54,8 @@ export interface TransactionsOptions {
   /** See `rowsToRestore`. By default true. */
   readonly keepsDiscarded?: boolean;
   readonly onProgress?: OnProgress;
-  readonly onLoaded?: (loaded: Loaded) => void;
+  /** Awaited when all rows are verified and the cluster is still closed. */
+  readonly onLoaded?: (loaded: Loaded) => Promise<void>;
 }
 
 export interface Restored {
@@ -77,8 +78,14 @@ export async function restoreByTransactions(
   const closes = await target.hasLevel(levelOfClosedRestores);
   const cluster = hasLedger || closes ? target.forRestore() : target;
   const mark = await claim(cluster, backup, { hasLedger, closes });
-  // Keys without a marker are those of a finished restore, or of an application that wrote before the cluster closed.
-  if (closes && mark === null) await setRestoreGate(cluster.calls, { restoring: undefined });
+  const openGate = async (): Promise<void> => {
+    if (closes) await setRestoreGate(cluster.calls, { restoring: undefined });
+  };
+  // Other keys without a marker are those of an application that wrote before the cluster closed.
+  const unlessOthers = async (error: unknown): Promise<never> => {
+    if (mark === null && error instanceof BackupFault && error.reason === 'not-empty') await openGate();
+    throw error;
+  };
   const isFresh = mark !== null && (await cluster.during({}, hasOnlyMark));
   let written = isFresh ? await writeStripes(cluster, backup, options) : 0;
   for (let pass = 0; pass < passesMax; pass++) {
@@ -90,14 +97,16 @@ export async function restoreByTransactions(
       async (now) => ({
         at: now.at,
         expiredMs: cluster.wallMsAt(now.at),
-        ...(await fill(cluster, backup, now, { isOurs: mark !== null, keepsDiscarded }, onProgress)),
+        ...(await fill(cluster, backup, now, { isOurs: mark !== null, keepsDiscarded }, onProgress).catch(
+          unlessOthers,
+        )),
       }),
     );
     written += missing - overtaken;
     if (missing > 0) continue;
     if (mark !== null) await finish(cluster, mark);
-    options.onLoaded?.({ at, version: at, expiredMs });
-    if (closes && mark !== null) await setRestoreGate(cluster.calls, { restoring: undefined });
+    await options.onLoaded?.({ at, version: at, expiredMs });
+    await openGate();
     return { keys: same, written, expired, ...(malformed !== undefined && { malformed }) };
   }
   throw new BackupFault(

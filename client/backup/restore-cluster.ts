@@ -1,20 +1,21 @@
 /** Restores a backup into an empty cluster: by a bulk load if every node can take part, or else by transactions. */
 import { levelOfClosedRestores } from '../formats/blocks/loading-mark.ts';
 import { levelOfDiscardedWrites } from '../wire/placement/hold-range.ts';
-import type { Backup } from './backup.ts';
+import type { Backup, Contents } from './backup.ts';
 import type { RawCluster } from './cluster.ts';
 import { restoreSettings } from './directory-settings.ts';
 import { BackupFault } from './fault.ts';
 import { contentOf } from './folder.ts';
-import { closeIfEmpty, reopen } from './load/close.ts';
+import { closeIfEmpty, loadStateOf, reopen } from './load/close.ts';
 import { bulkLoad, slowerBecause } from './load/bulk-load.ts';
 import { contentOfBackup } from './load/contents.ts';
 import { momentId } from './manifest.ts';
 import { restoreByTransactions, type Restored, type TransactionsOptions } from './restore-by-transactions.ts';
+import { placeOf, planIfClosing, readPlan, writePlan } from './restore-plan.ts';
 import type { At } from './stream/locate.ts';
 import { pickMoment, type Picked } from './stream/pick.ts';
 import { drillPrefix, readRecords, recordRestore } from './stream/records.ts';
-import type { Link, Loaded } from './stream/runs.ts';
+import type { Loaded } from './stream/runs.ts';
 import type { Target } from './target.ts';
 
 export interface RestoreOptions extends Omit<TransactionsOptions, 'hasLedger' | 'keepsDiscarded'> {
@@ -30,32 +31,43 @@ export interface RestoreOptions extends Omit<TransactionsOptions, 'hasLedger' | 
 }
 
 /** Picks the moment and restores it. After any failure but an absent backup, an empty cluster stays closed. */
-export async function restoreFrom(
+export function restoreFrom(
   cluster: RawCluster,
   target: Target,
   options: RestoreOptions & { at?: At | undefined; run?: number | undefined; onPicked?: () => void },
 ): Promise<{ picked: Picked; restored: Restored }> {
-  const folder = target.folder();
-  // Before the download, during which the process may be killed.
-  if ((await contentOf(folder).catch(unlessAbsent)).length > 0) await closeIfEmpty(cluster);
-  const picked = await pickMoment(folder, options.at, { ...options, target }).catch(unlessAbsent);
-  options.onPicked?.();
-  return {
-    picked,
-    restored: await restoreCluster(cluster, picked, { ...options, dataDirectory: target.options.dataDirectory }),
-  };
-
-  async function unlessAbsent(error: unknown): Promise<never> {
-    await afterFailure(cluster, error);
+  const unlessAbsent = async (error: unknown): Promise<never> => {
+    await afterFailure(cluster, error, options);
     throw error;
-  }
+  };
+  return target.keepingDownloads(async (source) => {
+    const folder = source.folder();
+    // Before the download, during which the process may be killed.
+    if ((await contentOf(folder).catch(unlessAbsent)).length > 0) await closeForRestore(cluster, options);
+    const picked = await pickMoment(folder, options.at, { ...options, target }).catch(unlessAbsent);
+    options.onPicked?.();
+    const { dataDirectory } = target.options;
+    return { picked, restored: await restoreCluster(cluster, picked, { ...options, dataDirectory }) };
+  });
+}
+
+/** Closes an empty cluster, and records whether it awaits a drill. */
+export async function closeForRestore(cluster: RawCluster, { drill }: Pick<RestoreOptions, 'drill'>): Promise<void> {
+  await closeIfEmpty(cluster);
+  await planIfClosing(cluster, { isDrill: drill === true });
 }
 
 /** A program that finds no backup at its first start goes on with the empty database. Never rejects. */
-export async function afterFailure(cluster: RawCluster, error: unknown): Promise<void> {
+export async function afterFailure(
+  outer: RawCluster,
+  error: unknown,
+  options: Pick<RestoreOptions, 'drill'>,
+): Promise<void> {
   const isAbsent = error instanceof BackupFault && error.kind === 'absent' && error.reason !== 'no-such-moment';
   // The caller's signal may be what has ended the restore, and its error says more than one from here.
-  await (isAbsent ? reopen : closeIfEmpty)(cluster.until(new AbortController().signal)).catch(() => {});
+  const cluster = outer.until(new AbortController().signal);
+  const giveUp = (): Promise<void> => planIfClosing(cluster, undefined).then(() => reopen(cluster));
+  await (isAbsent ? giveUp() : closeForRestore(cluster, options)).catch(() => {});
 }
 
 export async function restoreCluster(
@@ -64,25 +76,39 @@ export async function restoreCluster(
   options: RestoreOptions = {},
 ): Promise<Restored> {
   const access = options.access === true ? await accessFor(cluster, backup) : null;
-  const { hasLedger, hasHolds } = backup.contents ?? (await backup.verify(options.onProgress));
-  let link: Link | undefined;
-  const onLoaded = (loaded: Loaded): void => {
-    // A later restore can repeat only the changes that depend on one row.
-    if (backup.cut !== undefined && !hasHolds) link = { ...backup.cut, loaded };
-  };
-  const restored = await restoreRows(cluster, backup, { ...options, hasLedger, onLoaded });
-  await cluster.resumeLedger(() => backup.storedRows());
-  await restoreSettings(options.dataDirectory, backup.manifest.settings, options.onNote);
-  const records = await readRecords(cluster, (await cluster.origin()).line);
-  // Otherwise the database was only compared with its own backup.
-  if (records.line !== backup.manifest.line && records.positions.length === 0) {
-    const prefix = options.drill === true || records.isDrill ? drillPrefix : '';
-    await cluster.recordBackup(0, { source: prefix + momentId(backup.manifest) });
-    await recordRestore(cluster, records, { link });
-  }
+  const contents = backup.contents ?? (await backup.verify(options.onProgress));
+  const onLoaded = (loaded: Loaded): Promise<void> =>
+    recordOrigin(cluster, backup, { ...options, ...contents, loaded });
+  const restored = await restoreRows(cluster, backup, { ...options, hasLedger: contents.hasLedger, onLoaded });
+  await finishRestore(cluster, backup);
   // Done last, because it may close this session.
   if (access !== null) await cluster.writeAccess(access);
   return restored;
+}
+
+/** The steps that need an open cluster. */
+export async function finishRestore(cluster: RawCluster, backup: Backup): Promise<void> {
+  await cluster.resumeLedger(() => backup.storedRows());
+  if ((await readPlan(cluster)) !== undefined) await writePlan(cluster, undefined);
+}
+
+/** Done before the cluster opens, so that no database is in use without knowing where it comes from. */
+async function recordOrigin(
+  cluster: RawCluster,
+  backup: Picked,
+  { loaded, hasHolds, hasLedger, ...options }: RestoreOptions & Contents & { loaded: Loaded },
+): Promise<void> {
+  await restoreSettings(options.dataDirectory, backup.manifest.settings, options.onNote);
+  const state = await loadStateOf(cluster);
+  const records = await readRecords(cluster, (state.phase === 'open' ? await cluster.origin() : state).line);
+  // The database was only compared with its own backup.
+  if (records.line === backup.manifest.line || records.positions.length > 0) return;
+  const isDrill = options.drill === true || records.isDrill;
+  await cluster.recordBackup(0, { source: (isDrill ? drillPrefix : '') + momentId(backup.manifest) });
+  // A later restore can repeat only the changes that depend on one row.
+  await recordRestore(cluster, records, { link: backup.cut && !hasHolds ? { ...backup.cut, loaded } : undefined });
+  if (hasLedger)
+    await writePlan(cluster, { ...(await readPlan(cluster)), ...placeOf(backup), isDrill, awaitsLedger: true });
 }
 
 async function restoreRows(

@@ -14,6 +14,7 @@ import { TargetBusy } from './fault.ts';
 import type { Folder } from './folder.ts';
 import { addressOf, parseS3Url } from './s3/address.ts';
 import type { Bucket } from './s3/bucket.ts';
+import { DownloadCache } from './s3/download-cache.ts';
 import { backupLease, Lease, streamLease, type LeaseOptions } from './s3/lease.ts';
 import { lockWriter, type LocalOptions } from './s3/local-writers.ts';
 import { S3Folder } from './s3/s3-folder.ts';
@@ -53,6 +54,7 @@ export interface Remote {
   readonly endpoint?: string;
   readonly fence?: () => Promise<void>;
   readonly occupancy?: Map<string, boolean>;
+  readonly downloads?: DownloadCache;
 }
 
 export class Target {
@@ -160,6 +162,13 @@ export class Target {
       this.signal.removeEventListener('abort', stop);
       ended.abort();
     }
+  }
+
+  /** Runs `work` with a target that downloads the rows of a backup only once, however often they are read. */
+  async keepingDownloads<T>(work: (inner: Target) => Promise<T>): Promise<T> {
+    if (this.remote === null) return work(this);
+    const downloads = new DownloadCache(this.options.makeScratch);
+    return work(this.#with({ ...this.remote, downloads }, this.signal, this.#locks)).finally(() => downloads.close());
   }
 
   /** Runs `work` with a lock, or rejects with TargetBusy. The signal of `held` also aborts when the lock is lost. */

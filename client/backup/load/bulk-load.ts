@@ -8,6 +8,7 @@ import { DtpError } from '../../wire/errors.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
 import { BackupFault, type Wording } from '../fault.ts';
+import { drawLine } from '../new-timeline.ts';
 import type { NodeCalls } from '../node-calls.ts';
 import type { Rows } from '../rows.ts';
 import { fillReplicas, pollIntervalMs, type FillOptions } from './fill-replicas.ts';
@@ -67,6 +68,7 @@ export async function bulkLoad(
       sinceMs = router.nowMs();
       continue;
     } else if (mark.phase === 'closing') {
+      if (content.time !== null && mark.line !== undefined) await drawLine(router, mark.line, cluster.options);
       const version = await versionOnceClosed(calls, markVersion, mark.emptyAt);
       next =
         version === null

@@ -28,7 +28,8 @@ export interface FillOptions {
   readonly blockBytes?: number | undefined;
   /** The rows include a ledger, so the cluster opens only for reads. */
   readonly hasLedger?: boolean | undefined;
-  readonly onLoaded?: ((loaded: Loaded) => void) | undefined;
+  /** Awaited when all rows are loaded and the cluster is still closed. It may be called again. */
+  readonly onLoaded?: ((loaded: Loaded) => Promise<void>) | undefined;
 }
 
 export const pollIntervalMs = 50;
@@ -70,10 +71,8 @@ export async function fillReplicas(
       mayHaveOpened ||= isLoaded;
       const latest = Math.max(...reports.map((report) => report.latest));
       const at = latest - version > longLoadMs * ticksPerMs ? latest : version;
-      if (isLoaded && (await writeMark(calls, markVersion, openMark(at, hasLedger))) !== null) {
-        onLoaded?.({ at, version, expiredMs });
-        return counts;
-      }
+      if (isLoaded) await onLoaded?.({ at, version, expiredMs });
+      if (isLoaded && (await writeMark(calls, markVersion, openMark(at, hasLedger))) !== null) return counts;
     }
     if (!hasProgress && stalledMs > timeoutMs) throw stalled(calls, reports);
     const behind = new Map(

@@ -1,6 +1,7 @@
 /** Keeps applications out of a cluster while it is restored by transactions. */
 import { awaitsLedger, openMark } from '../../formats/blocks/loading-mark.ts';
 import { DtpError } from '../../wire/errors.ts';
+import { BackupFault } from '../fault.ts';
 import type { NodeCalls } from '../node-calls.ts';
 import { pollIntervalMs } from './fill-replicas.ts';
 import { isConfirmed, writeMark } from './marks.ts';
@@ -22,6 +23,8 @@ export async function setRestoreGate(calls: NodeCalls, { restoring, hasLedger }:
     const [newest] = reports.toSorted((a, b) => b.markVersion - a.markVersion);
     if (newest?.mark.phase !== 'open') continue;
     const { mark, markVersion } = newest;
+    if (mark.isDiscarding === true)
+      throw new BackupFault('refused', 'another process has given up this restore, and is starting it over.');
     const isAwaited = hasLedger ?? awaitsLedger(mark);
     if (awaitsLedger(mark) !== isAwaited || mark.restoring !== restoring) {
       const written = await writeMark(calls, markVersion, openMark(mark.version, isAwaited, restoring));

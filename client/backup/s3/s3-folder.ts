@@ -1,17 +1,20 @@
 /** A `Folder` under a prefix of a bucket. A file has a few megabytes, so it is one object and needs no multipart upload. */
 import { posix } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
+import { isRowFile } from '../backup.ts';
 import { inParallel, type ByteRange, type Folder } from '../folder.ts';
 import { draftName } from '../manifest.ts';
 import { prefixOf } from './address.ts';
 import type { Bucket, Request } from './bucket.ts';
 import { cacheFolderOf } from './cache-folder.ts';
+import type { DownloadCache } from './download-cache.ts';
 
 interface Context extends Pick<Request, 'signal' | 'fence'> {
   readonly bucket: Bucket;
   readonly scratch: () => Folder;
   /** Whether each folder has a file. Set only while a lock keeps others from adding and removing backups. */
   readonly occupancy?: Map<string, boolean>;
+  readonly downloads?: DownloadCache;
 }
 
 export class S3Folder implements Folder {
@@ -60,11 +63,22 @@ export class S3Folder implements Folder {
     return new Map((await bucket.list(this.#prefix, signal)).map(({ name, bytes }) => [name, bytes]));
   }
 
+  async uploadTimes(): Promise<Map<string, number>> {
+    const { bucket, signal } = this.#context;
+    return new Map((await bucket.list(this.#prefix, signal)).map(({ name, modifiedMs }) => [name, modifiedMs]));
+  }
+
   cache(): Promise<Folder | null> {
     return cacheFolderOf(this.#context.bucket.httpUrl + this.#prefix);
   }
 
-  async read(name: string, part?: ByteRange): Promise<Buffer | null> {
+  read(name: string, part?: ByteRange): Promise<Buffer | null> {
+    const { downloads } = this.#context;
+    if (downloads === undefined || !isRowFile(name)) return this.#download(name, part);
+    return downloads.read(`${this.#prefix}${name} ${part?.offset} ${part?.length}`, () => this.#download(name, part));
+  }
+
+  async #download(name: string, part: ByteRange | undefined): Promise<Buffer | null> {
     const { bucket, signal } = this.#context;
     const range = part && `bytes=${part.offset}-${part.offset + Math.max(0, part.length - 1)}`;
     const { status, body } = await bucket.send('GET', this.#prefix + name, { signal, ...(range && { range }) });

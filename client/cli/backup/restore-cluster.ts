@@ -1,7 +1,8 @@
 /** `dtp restore-cluster`: restores a whole backup into a new cluster. */
 import type { Command } from 'commander';
-import { closeIfEmpty } from '../../backup/load/close.ts';
-import { afterFailure, restoreCluster } from '../../backup/restore-cluster.ts';
+import type { RawCluster } from '../../backup/cluster.ts';
+import { contentOf } from '../../backup/folder.ts';
+import { afterFailure, closeForRestore, restoreCluster } from '../../backup/restore-cluster.ts';
 import { pickMoment } from '../../backup/stream/pick.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { withProgress } from '../output/progress.ts';
@@ -17,7 +18,7 @@ interface Options extends ConnectionOptions {
   readonly drill?: boolean;
 }
 
-/** How long a failed restore tries to reach the cluster, in order to close it. */
+/** How long the command tries to reach the cluster only in order to close it. */
 const closingMs = 5_000;
 
 const help = `
@@ -46,21 +47,26 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
     const { at, run, drill, access = false, json = false } = options;
     const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
     const target = await targetAt(directory, options);
-    // A directory is created only when the backup has proved to be intact.
-    const backup = await withProgress(terminal, options, (onProgress) =>
-      pickMoment(target.folder(), at, { run, target, onProgress, onNote }),
-    ).catch(async (error: unknown) => {
-      const existing = { ...options, createsData: false, timeout: Math.min(options.timeout, closingMs) };
-      await withCluster(existing, terminal, (cluster) => afterFailure(cluster, error)).catch(() => {});
-      throw error;
-    });
+    const existing = { ...options, createsData: false, timeout: Math.min(options.timeout, closingMs) };
+    const ifExists = (work: (cluster: RawCluster) => Promise<void>): Promise<void> =>
+      withCluster(existing, terminal, work).catch(() => {});
     let hasLogins = false;
-    const restored = await withCluster(options, terminal, async (cluster, onProgress) => {
-      await closeIfEmpty(cluster);
-      hasLogins = (await cluster.mayHaveUsers()) && (await cluster.readAccess()) !== 'not-allowed';
-      return restoreCluster(cluster, backup, { access, drill, dataDirectory: options.data, onProgress, onNote }).catch(
-        partlyDone,
-      );
+    const [backup, restored] = await target.keepingDownloads(async (source) => {
+      // A directory is created only when the backup has proved to be intact. An existing one is closed meanwhile.
+      const picked = await withProgress(terminal, options, async (onProgress) => {
+        if ((await contentOf(source.folder())).length > 0)
+          await ifExists((cluster) => closeForRestore(cluster, options));
+        return pickMoment(source.folder(), at, { run, target, onProgress, onNote });
+      }).catch(async (error: unknown) => {
+        await ifExists((cluster) => afterFailure(cluster, error, options));
+        throw error;
+      });
+      return withCluster(options, terminal, async (cluster, onProgress) => {
+        await closeForRestore(cluster, options);
+        hasLogins = (await cluster.mayHaveUsers()) && (await cluster.readAccess()) !== 'not-allowed';
+        const settings = { access, drill, dataDirectory: options.data, onProgress, onNote };
+        return [picked, await restoreCluster(cluster, picked, settings).catch(partlyDone)] as const;
+      });
     });
     const { cluster, instant, time } = backup.manifest;
     if (json)

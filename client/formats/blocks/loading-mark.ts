@@ -11,11 +11,21 @@ export type LoadingMark =
   /**
    * `version`: where history begins after the last load, or 0. `awaitsLedger`: a backup with a ledger is being restored, and only that
    * restore may write until the ledger's prefixes are in force. `restoring`: the time of a backup that is being restored by transactions.
-   * The replicas work as usual, but the nodes admit only the requests of a restore.
+   * The replicas work as usual, but the nodes admit only the requests of a restore. `isDiscarding`: that restore was given up, and its rows
+   * are being deleted.
    */
-  | { readonly phase: 'open'; readonly version: Version; readonly awaitsLedger?: true; readonly restoring?: string }
-  /** The cluster had no keys at `emptyAt`. No row has been sent, so any command may proceed or reopen it. */
-  | { readonly phase: 'closing'; readonly emptyAt: Version }
+  | {
+      readonly phase: 'open';
+      readonly version: Version;
+      readonly awaitsLedger?: true;
+      readonly restoring?: string;
+      readonly isDiscarding?: true;
+    }
+  /**
+   * The cluster had no keys at `emptyAt`. No row has been sent, so any command may proceed or reopen it. `line`: the timeline that a
+   * restore must end before it proceeds.
+   */
+  | { readonly phase: 'closing'; readonly emptyAt: Version; readonly line?: string }
   /** All rows get this version. `id` identifies them, and `time` is that of their backup, or null for an import. */
   | { readonly phase: 'loading'; readonly version: Version; readonly id: string; readonly time: string | null };
 
