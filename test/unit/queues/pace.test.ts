@@ -1,6 +1,7 @@
 /** The sizes of claims and batches. All times are virtual. */
 import { expect, it, vi } from 'vitest';
 import { queue } from '../../../client/index.ts';
+import { apiNodes } from '../../nodes.ts';
 import { collect, quiet, scenario, upTo } from './helpers.ts';
 
 const events = queue('events');
@@ -22,7 +23,7 @@ it('a default worker does 1,000 empty jobs a second with commits of 60 ms', () =
       await until(() => handled === 4_000);
       expect(now() - startMs).toBeLessThan(4_000);
     },
-    { nodes: 3 },
+    { nodes: apiNodes },
   ));
 
 it('a worker returns what it has claimed ahead when its jobs turn out slow', () =>
@@ -33,6 +34,18 @@ it('a worker returns what it has claimed ahead when its jobs turn out slow', () 
     far.work(events, (job) => job.message > 0 && sleep(400));
     await sleep(4_000);
     expect((await db.queues.status(events)).running).toBeLessThan(5);
+  }));
+
+it('an urgent job overtakes those that were claimed ahead', () =>
+  scenario(async ({ db, sleep, until }) => {
+    await fill(db, 300);
+    const seen = [];
+    db.work(events, (job) => sleep(seen.push(job.message) > 100 ? 15 : 1));
+    await until(() => seen.length > 100);
+    await db.enqueue(events, 'urgent', { priority: 1 });
+    const before = seen.length;
+    await until(() => seen.includes('urgent'));
+    expect(seen.indexOf('urgent') - before).toBeLessThan(300 / 15);
   }));
 
 it('batches that are too large shrink, and count no attempt', () =>

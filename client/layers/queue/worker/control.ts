@@ -23,6 +23,8 @@ const crowd = { leasesMin: 40, pauseMsMax: 800, shareOfLease: 1 / 10 } as const;
 export class Control {
   isPaused = false;
   limit: QueueLimit | undefined;
+  /** The highest priority that the queue has ever had. */
+  priorityMax = 0;
   readonly limiter: Limiter;
   /** The positions of claimed messages that were cancelled, with their leases. */
   readonly cancelled = new Map<string, string>();
@@ -115,7 +117,8 @@ export class Control {
     if (kind === 'lease') this.#leases.observe(name as string, version, value as number | undefined);
     if (kind === 'lease') this.liveLeases[value === undefined ? 'delete' : 'add'](name as string);
     if (kind === 'settings') {
-      const { paused, limit } = (value ?? {}) as Settings;
+      const { paused, limit, priorities = [] } = (value ?? {}) as Settings;
+      this.priorityMax = Math.max(0, ...priorities);
       [this.isPaused, this.limit] = [paused === true, limit];
       this.limiter.limitChanged();
       this.#scheduler.wake();

@@ -17,6 +17,8 @@ export interface WorkerFacts {
   readonly batch: { readonly size: number; readonly waitMs: number };
   /** The claimed jobs that have not started. */
   readonly waiting: number;
+  /** Set if the queue can have more urgent jobs than the last waiting one: its priority, and the number of waiting jobs above it. */
+  readonly leastUrgent: { readonly priority: number; readonly waitingAbove: number } | undefined;
   /** When a job last started, or the first of the waiting ones arrived. */
   readonly progressAtMs: number;
   readonly pending: readonly PendingClaim[];
@@ -60,7 +62,19 @@ export function nextStep(facts: WorkerFacts): Step {
   }
   if (facts.isPaused || turn !== 'free' || (facts.limit !== undefined && pending.length > 0))
     return { kind: 'wait', waitMs };
-  return claimOrWait(facts, waitMs);
+  const step = claimOrWait(facts, waitMs);
+  return step.kind === 'wait' ? claimUrgent(facts, step) : step;
+}
+
+/** The jobs that were claimed ahead must not delay more urgent ones, so they do not count as a supply of those. */
+function claimUrgent(facts: WorkerFacts, wait: Step & { kind: 'wait' }): Step {
+  const { leastUrgent, limit } = facts;
+  if (leastUrgent === undefined || limit !== undefined) return wait;
+  const pending = facts.pending.filter(({ priority }) => priority > leastUrgent.priority);
+  // The next job to end frees a slot.
+  const freeSlots = Math.max(1, facts.freeSlots);
+  const step = claimOrWait({ ...facts, pending, freeSlots, waiting: leastUrgent.waitingAbove }, wait.waitMs);
+  return step.kind === 'claim' ? { ...step, priorityMin: Math.max(step.priorityMin, leastUrgent.priority + 1) } : wait;
 }
 
 function msUntilRelease(facts: WorkerFacts): number {

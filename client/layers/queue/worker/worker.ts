@@ -234,6 +234,7 @@ export class QueueWorker<Message> implements Worker {
       freeSlots: this.#freeSlots,
       batch: { size: batching.sizeAt(nowMs), waitMs: batching.waitMs },
       waiting: this.#table.waiting.length,
+      leastUrgent: this.#leastUrgent,
       progressAtMs: this.#progressAtMs,
       pending: this.#claimer.pending,
       pace: this.#pace.estimate(nowMs),
@@ -254,7 +255,7 @@ export class QueueWorker<Message> implements Worker {
     const limitedMs = this.#control.limiter.waitMs;
     if (limitedMs <= 0 && lanes.isStale) return lanes.refresh();
     const lane = limitedMs > 0 ? undefined : this.#claimer.choose(priorityMin);
-    this.#isDry = lane === undefined && this.#claimer.pending.length === 0;
+    this.#isDry = lane === undefined && priorityMin === -Infinity && this.#claimer.pending.length === 0;
     if (lane !== undefined) return this.#claimMore(lane, count);
     return this.#wait(Math.min(waitMs, limitedMs > 0 ? limitedMs : lanes.msUntilDue(priorityMin)));
   }
@@ -342,6 +343,13 @@ export class QueueWorker<Message> implements Worker {
     this.#startJobs();
     if (this.#table.waiting.length > 0)
       this.#settings.batching.findFollowed(this.#consumer, claims, () => this.#wakeup.notify());
+  }
+
+  get #leastUrgent(): WorkerFacts['leastUrgent'] {
+    const { waiting } = this.#table;
+    const priority = waiting.at(-1)?.priority ?? Infinity;
+    if (priority >= this.#control.priorityMax) return undefined;
+    return { priority, waitingAbove: waiting.findIndex((claim) => claim.priority === priority) };
   }
 
   get #nowMs(): number {
