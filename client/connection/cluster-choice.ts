@@ -12,6 +12,10 @@ export class ClusterChoice {
   /** The identity reported at each address. */
   readonly #reported = new Map<string, string>();
 
+  get chosen(): string | null {
+    return this.#chosen;
+  }
+
   /** A node that reports no identity is accepted: it is new, or runs 0.2.0. After `switch` the other sessions must end. */
   validate(url: string, welcome: Welcome): 'accept' | 'refuse' | 'switch' {
     const { clusterIdentity } = namesOf(welcome);

@@ -114,6 +114,10 @@ export class Connections {
     return 2 * refusals.size > this.#peers.size ? ([...refusals.values()].at(-1) ?? null) : null;
   }
 
+  get clusterIdentity(): string | null {
+    return this.#choice.chosen;
+  }
+
   /** The most recently reported address of a member. */
   addressOf(id: string): string | undefined {
     return this.#addresses.of(id)[0];

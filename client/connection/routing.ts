@@ -100,6 +100,11 @@ export class Router {
     return this.#connections.closed;
   }
 
+  /** Equal for two handles of one database. Null if no node has reported it. */
+  get clusterIdentity(): string | null {
+    return this.#connections.clusterIdentity;
+  }
+
   /** Why the embedded node cannot run. Null if the database has other nodes, which can serve without it. */
   get embeddedFailure(): DtpError | null {
     const failure = this.settings.embedded?.failure ?? null;

@@ -1,7 +1,7 @@
 /** Reads the unfinished runs of workflows, and the timeline of one run. */
 import { escapeControls } from '../text/escape-controls.ts';
 import { commandWith } from '../diagnosis/problem.ts';
-import type { Database, RunSummary } from '../index.ts';
+import type { Database, RunSummary, Termination } from '../index.ts';
 import type { RunList, RunRow, RunTimeline } from './model.ts';
 import { clip, valueLine } from './text.ts';
 
@@ -10,13 +10,22 @@ const stepsMax = 200;
 
 const lineOf = (value: unknown): string => (value === undefined ? '' : valueLine(value));
 
-function runRow({ workflow, id, status, startedAt, waitsFor, error }: RunSummary): RunRow {
+function runRow({
+  workflow,
+  id,
+  status,
+  startedAt,
+  waitsFor,
+  error,
+  possibleUndos = [],
+}: RunSummary & Partial<Termination>): RunRow {
+  const owed = possibleUndos.length > 0 ? `Possibly owed undos: ${possibleUndos.join(', ')}. ` : '';
   return {
     workflow,
     id,
     status,
     startMs: startedAt.getTime(),
-    note: clip(escapeControls(error ?? waitsFor.join(', ')), 600),
+    note: clip(escapeControls(owed + (error ?? waitsFor.join(', '))), 600),
   };
 }
 

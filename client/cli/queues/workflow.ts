@@ -106,7 +106,7 @@ function detailLines(run: RunDetails, { paint }: Terminal): string[] {
     result: brief(run.result),
   };
   const lines = Object.entries(facts).flatMap(([name, value]) => (value ? [escapeControls(`${name}: ${value}`)] : []));
-  if (run.status === 'terminated') lines.push(...terminationLines(run));
+  if (run.status === 'terminated' || run.possibleUndos !== undefined) lines.push(...terminationLines(run));
   const head = ['step', 'kind', 'status', 'started', 'time', 'attempts', 'result or error'];
   return run.steps.length === 0 ? lines : [...lines, '', ...table(head, run.steps.map(stepRow), { paint })];
 }

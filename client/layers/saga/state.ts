@@ -6,7 +6,8 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
 import { editsOf } from '../queue/producer/edits.ts';
 import { enqueue } from '../queue/producer/enqueue.ts';
-import { originOfStart } from '../queue/rows/origin.ts';
+import { handlerOriginOf } from '../queue/rows/handler-origin.ts';
+import { originOfStart, subjectOf } from '../queue/rows/origin.ts';
 import { checkName, encodeMessage, type Queue } from '../queue/queue.ts';
 import { nextSerial, QueueKeys, shardOf } from '../queue/rows/rows.ts';
 
@@ -93,7 +94,8 @@ export function startSaga(
   const router = routerOf(db);
   const chosenId = options.id === undefined ? undefined : checkName('id', options.id);
   const encoded = encodeMessage(saga, input);
-  const origin = originOfStart(tx, { feature: 'saga', name, id: chosenId, input: encoded });
+  const given = { feature: 'saga', name, id: chosenId, input: encoded } as const;
+  const origin = originOfStart(tx, given)?.identity;
   const id = chosenId ?? origin?.slice(0, generatedIdLength) ?? nextSerial(router);
   const state: Omit<SagaState, 'job'> = {
     serial: origin ?? nextSerial(router),
@@ -105,14 +107,15 @@ export function startSaga(
     failures: 0,
     lastError: null,
   };
-  const start = (within: Transaction): void => {
-    within.set(stateKey(name, id), { ...state, job: enqueue(within, db, queueOf(name), id) });
+  const start = (within: Transaction, serial = state.serial): void => {
+    within.set(stateKey(name, id), { ...state, serial, job: enqueue(within, db, queueOf(name), id) });
   };
   if (options.id === undefined) start(tx);
   else {
+    const handlerOrigin = handlerOriginOf(tx, db, sagaKeys(name), subjectOf(given), given);
     const read = (within: Transaction): Promise<unknown[]> => within.getMany([stateKey(name, id), resultKey(name, id)]);
     const apply = async (within: Transaction): Promise<void> => {
-      if ((await read(within)).every((row) => row === undefined)) start(within);
+      if ((await read(within)).every((row) => row === undefined)) start(within, await handlerOrigin?.(within));
     };
     void editsOf(tx, db).add(tx, { prepare: read, apply });
   }

@@ -5,12 +5,12 @@ import { decodeValue } from '../../wire/values/values.ts';
 import { Wakeup } from '../queue/worker/consumer.ts';
 import { leaseLost } from '../queue/worker/lease.ts';
 import type { Transaction } from '../transaction.ts';
-import { endRun } from './ending.ts';
+import { endRun, storedNamesMax } from './ending.ts';
 import { Superseded, withOpen, type Log } from './log.ts';
 import type { Outcome, Pending, Replay } from './replay.ts';
 import { nameFields, type Run } from './rows.ts';
 import type { Slots } from './slots.ts';
-import { isCancelled, StepAttempt, type StepSettings } from './steps.ts';
+import { isCancelled, longestRetryMs, StepAttempt, type StepSettings } from './steps.ts';
 import { channelsOf, Waits } from './waits.ts';
 import { codeField, type Workflow } from './workflow.ts';
 
@@ -35,6 +35,8 @@ export interface Host {
 const watchAfterMs = 20;
 /** During a long step, the worker looks this often whether the run was terminated. */
 const refreshMs = 1_000;
+/** A failed run makes at most this many further attempts at a step whose outcome it does not know. */
+const settlingAttemptsMax = 10;
 
 export const isOutside = ({ fn, kind }: Pending): boolean => fn !== undefined && kind !== 'transaction';
 
@@ -106,9 +108,9 @@ export class Activation {
     if (log.run.cancel === 'requested') return log.commit(log.cancelEvent, () => ({}));
     if (log.isCancelling) return log.refresh();
     // Waits end with the function, unless their branches may clean up. Steps do not, because one may have taken effect.
+    const keepsWaits = outcome === undefined || isStopped || this.#host.definition.stopBranches === true;
     const open = [...pending.values()].filter(
-      ({ fn, child, isProtected }) =>
-        outcome === undefined || isStopped || isProtected === true || (fn ?? child) !== undefined,
+      ({ fn, child, isProtected }) => keepsWaits || isProtected === true || (fn ?? child) !== undefined,
     );
     log.isDraining = outcome?.kind === 'bug' || log.awaitsBranch || (this.#host.isStopping && open.length > 0);
     if (outcome?.kind === 'bug') return this.#drain(outcome.thrown);
@@ -116,7 +118,8 @@ export class Activation {
     if (outcome?.kind === 'failed' && log.cancelEvent.kind === 'stop' && this.#replay.hasBranchesToStop)
       return log.commit(log.cancelEvent, () => ({ end: { begun: [...this.#begun] } }));
     if (outcome === undefined || open.length > 0) return this.#execute(open);
-    if (outcome.kind !== 'failed') return (tx, run) => finish(tx, log, this.#host.definition, run, outcome);
+    if (outcome.kind !== 'failed')
+      return (tx, run) => finish(tx, log, this.#host.definition, run, outcome, this.#replay.unsettled);
     return log.commit({ kind: 'compensate', name: '' }, () => ({
       end: { error: outcome.error, ...codeField(outcome) },
       run: { isCompensating: true },
@@ -131,14 +134,32 @@ export class Activation {
 
   /** Whether the run's cancellation or failure ends the step now. */
   #isUnwanted(step: Pending): boolean {
-    const hasFailed = this.#replay.outcome?.kind === 'failed';
-    if ((step.cancelled === undefined && !hasFailed) || this.#running.has(step) || this.#replay.isCleanup(step))
-      return false;
+    const { outcome, isStopped } = this.#replay;
+    if (this.#running.has(step) || this.#replay.isCleanup(step)) return false;
+    // Such a wait is open only with `stopBranches`.
+    if (outcome !== undefined && !isStopped && (step.fn ?? step.child) === undefined) return true;
+    if (step.cancelled === undefined && outcome?.kind !== 'failed') return false;
     // An interrupted attempt is repeated, because the undo needs its result.
     if (this.#begun.has(step.label)) return this.#crashes;
     const record = this.#log.run.open[step.label];
     if (step.child !== undefined) return record?.isChildCancelled !== true;
+    if (this.#mustSettle(step)) return false;
     return step.cancelled !== undefined || record?.error !== undefined || this.#crashes;
+  }
+
+  /**
+   * A failed attempt may have taken effect. If the run fails meanwhile, the step is tried until it has a result for its undo. A step that
+   * is given up instead is named in the run's result. A cancellation asks for the end of all retries.
+   */
+  #mustSettle(step: Pending): boolean {
+    const { open, cancel } = this.#log.run;
+    const { error, isStuck, tookEffect, awaitsOperator, settlingAttempts = 0 } = open[step.label] ?? {};
+    const needsResult = step.kind === 'step' && step.undo !== undefined && step.undoOnFailure !== true;
+    if (!needsResult || error === undefined || tookEffect === true || awaitsOperator === true) return false;
+    if (this.#crashes || (step.cancelled !== undefined && cancel !== undefined)) return false;
+    const attemptsMax = isStuck === true ? 1 : settlingAttemptsMax;
+    // The margin is for the cluster's clock, which this worker only estimates.
+    return settlingAttempts < attemptsMax && this.#waits.msUntil(step) <= 2 * longestRetryMs(this.#host.settings);
   }
 
   /** The commit that must precede these steps, if there is one. */
@@ -195,11 +216,16 @@ export class Activation {
   }
 
   #start(step: Pending): void {
-    assert(step.cancelled === undefined || this.#begun.has(step.label), 'a step begins after its cancellation');
+    const wasInterrupted = this.#begun.has(step.label);
+    assert(
+      step.cancelled === undefined || wasInterrupted || this.#mustSettle(step),
+      'a step begins after its cancellation',
+    );
     assert(step.isUndo === this.#log.run.isCompensating, 'a step runs during the compensation, or an undo outside it');
     assert(this.#log.isHolder || !isOutside(step), 'a step begins although the stored run says that none has');
     if (isOutside(step)) this.#begun.add(step.label);
-    const attempt = new StepAttempt(this.#log, step, this.#host.settings);
+    const isSettling = this.#replay.outcome?.kind === 'failed' || step.cancelled !== undefined;
+    const attempt = new StepAttempt(this.#log, step, this.#host.settings, { wasInterrupted, isSettling });
     this.#running.set(step, attempt);
     attempt.run().then(
       () => {
@@ -253,9 +279,13 @@ export async function finish(
   definition: Workflow,
   run: Run,
   outcome: Exclude<Outcome, { kind: 'bug' }>,
+  unsettled: readonly string[] = [],
 ): Promise<Run> {
   const { rows } = log;
-  if ('error' in outcome) return endRun(tx, rows, run, { status: 'compensated', error: outcome.error }, outcome.code);
+  if ('error' in outcome) {
+    const owed = unsettled.length > 0 && { possibleUndos: unsettled.slice(0, storedNamesMax) };
+    return endRun(tx, rows, run, { status: 'compensated', error: outcome.error, ...owed }, outcome.code);
+  }
   if (outcome.kind === 'completed') {
     const result = decodeValue(outcome.value);
     return endRun(tx, rows, run, { status: 'completed', result, ...(run.cancel && { cancelled: true }) });

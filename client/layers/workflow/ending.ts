@@ -17,10 +17,12 @@ export interface TerminateOptions {
   reason?: string | undefined;
 }
 
+type Ended = OpenStep & Pick<LogRow, 'isUnsettled'>;
+
 /** Each needs up to three keys of a transaction. */
 const cancellationsPerCommit = 100;
 /** Keeps a stored result below the size limit of a value. */
-const storedNamesMax = 1_000;
+export const storedNamesMax = 1_000;
 
 /** Returns the run's last row, which the caller writes. `code` is for the parent. */
 export async function endRun(
@@ -43,13 +45,21 @@ export async function endRun(
     const ending =
       result.status === 'completed'
         ? { value: encodeValue(result.result) }
-        : { error: result.error, ...(code !== undefined && { code }) };
+        : {
+            error: result.error,
+            ...(code !== undefined && { code }),
+            ...(leavesEffects(result) && { isUnsettled: true }),
+          };
     // A terminated parent ends before its children, and another run may have its id by now.
     const isAwaited = Object.values(parent?.open ?? {}).some(({ child }) => child?.id === rows.id);
     if (parent !== undefined && isAwaited) addSignal(tx, parentRows, parent, run.parent.channel, ending);
   }
   return { ...run, turn: null, open: {}, waiting: undefined, parked: undefined, endMs: Math.round(clock.calendarMs) };
 }
+
+/** The children of a terminated run end later, and their results reach nobody. */
+const leavesEffects = ({ owedUndos = [], possibleUndos = [], children = [] }: Partial<Termination>): boolean =>
+  owedUndos.length + possibleUndos.length + children.length > 0;
 
 /** Like a signal, it writes when the transaction's function has returned. Awaiting it only reads. */
 export function terminateWorkflow(
@@ -97,18 +107,18 @@ async function inspect(
 }
 
 /** The calls whose children have ended while no worker could continue the run. Those children undo nothing more. */
-async function endedCalls(db: Handle<unknown>, rows: RunRows, run: Run): Promise<OpenStep[]> {
+async function endedCalls(db: Handle<unknown>, rows: RunRows, run: Run): Promise<Ended[]> {
   const byChannel = new Map(Object.entries(run.open).map(([label, step]) => [childChannelOf(label), step]));
-  const calls = run.unread.map(async ([number, channel]): Promise<OpenStep[]> => {
+  const calls = run.unread.map(async ([number, channel]): Promise<Ended[]> => {
     const step = byChannel.get(channel);
     const ending = step && (await db.get<SignalRow | undefined>(rows.signal(run, number)));
     if (step === undefined || ending === undefined) return [];
-    return [ending.error === undefined ? step : { ...step, hasUndo: false }];
+    return [ending.error === undefined ? step : { ...step, hasUndo: false, isUnsettled: ending.isUnsettled === true }];
   });
   return (await Promise.all(calls)).flat();
 }
 
-function reportOf(log: readonly OpenStep[], open: readonly OpenStep[]): Termination {
+function reportOf(log: readonly Ended[], open: readonly OpenStep[]): Termination {
   const undosOf = (steps: readonly OpenStep[]): Set<string> =>
     new Set(steps.filter(({ isUndo }) => isUndo).map(labelOf));
   const [finished, failing] = [undosOf(log), undosOf(open)];
@@ -116,9 +126,10 @@ function reportOf(log: readonly OpenStep[], open: readonly OpenStep[]): Terminat
   const possibleUndos = open
     .filter(({ kind, isUndo, hasUndo }) => (kind === 'step' || kind === 'call') && !isUndo && hasUndo !== false)
     .map(({ name }) => name);
-  for (const { kind, name, isUndo, hasUndo, error } of [...log].reverse()) {
+  for (const { kind, name, isUndo, hasUndo, error, isUnsettled } of [...log].reverse()) {
+    if (isUnsettled === true) possibleUndos.push(name);
     const undo = labelOf({ kind, name, isUndo: true });
-    if (isUndo || hasUndo === false || finished.has(undo)) continue;
+    if (isUndo || isUnsettled === true || hasUndo === false || finished.has(undo)) continue;
     if (hasUndo === true || failing.has(undo)) owedUndos.push(name);
     else if (kind === 'step' || ((kind === 'transaction' || kind === 'call') && error === undefined))
       possibleUndos.push(name);

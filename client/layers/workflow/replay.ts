@@ -67,9 +67,17 @@ export function owesUndo(
   return undo !== undefined && (error === undefined || (undoOnFailure === true && wasTried));
 }
 
+/** Whether a step that is not undone may have taken effect. */
+function isUnsettled({ kind, undo }: Pending, row: LogRow): boolean {
+  // In a row of an older release, only the number of attempts shows that one has ended without a refusal.
+  return row.isUnsettled ?? (kind === 'step' && undo !== undefined && (row.attempts ?? 0) > (row.isCancelled ? 0 : 1));
+}
+
 export class Replay implements Requests {
   /** The requests that have no row yet, by label. */
   readonly pending = new Map<string, Pending>();
+  /** The names of the steps that may have taken effect although they cannot be undone, the latest first. */
+  readonly unsettled: string[] = [];
   delivered = 0;
   /** The log has a `stop` row. From there on, only cleanup is accepted. */
   isStopped = false;
@@ -88,6 +96,7 @@ export class Replay implements Requests {
   /** A single cancellation has not reached the function yet. */
   #owesCancel = false;
   #isCleaningUp = false;
+  #stopsBranches = false;
   /** Set during a turn. `isOpen` is false once the function has ended, and `isCancel` says that the row is a cancelled step's. */
   #turn: { isOpen: boolean; readonly isCancel: boolean; readonly step: Pending | undefined } | undefined;
 
@@ -132,6 +141,7 @@ export class Replay implements Requests {
   async start(definition: Workflow, run: Run, argument: unknown, log: readonly LogRow[]): Promise<void> {
     if (log.length < run.length) throw missingRows();
     const { id, router } = this.#rows;
+    this.#stopsBranches = definition.stopBranches === true;
     const call = async (): Promise<void> => {
       const wf = contextOf(definition, id, run.version ?? definition.version, this);
       const result = await definition.fn(wf as never, argument as never);
@@ -207,6 +217,7 @@ export class Replay implements Requests {
       // `Promise.all` rejects as soon as one branch has cleaned up. The others finish the cleanup that they have begun.
       if (turn.step?.followsCancel === true && this.isCleanup(turn.step))
         return this.#add(this.#admitted(request), { followsCancel });
+      if (this.#stopsBranches) return this.#rejectStopped();
       return handled(new Promise((_resolve, reject) => this.#ignored.push(reject)));
     }
     const admitted = this.#admitted(request);
@@ -311,6 +322,7 @@ export class Replay implements Requests {
         context,
         fn: (argument) => undo?.(argument, valueOf(row)),
       });
+    else if (isUnsettled(step, row)) this.unsettled.unshift(name);
     else if (row.attempts === 0) this.#needlessUndos.add(labelOf({ kind, name, isUndo: true }));
     if (row.isCancelled) step.reject(new WorkflowCancelled(cancelledText));
     else if (row.error !== undefined) step.reject(new StepFailed(row.error, name, row.code));

@@ -7,11 +7,21 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { editsOf } from '../queue/producer/edits.ts';
-import { originOfStart } from '../queue/rows/origin.ts';
+import { handlerOriginOf } from '../queue/rows/handler-origin.ts';
+import { originOfStart, subjectOf } from '../queue/rows/origin.ts';
 import { checkName } from '../queue/queue.ts';
 import { nextSerial } from '../queue/rows/rows.ts';
 import { captureTrace } from '../queue/tracing.ts';
-import { encodeLimited, handedOver, runLimits, RunRows, type Run, type RunName, type SignalRow } from './rows.ts';
+import {
+  encodeLimited,
+  handedOver,
+  identityOfRun,
+  runLimits,
+  RunRows,
+  type Run,
+  type RunName,
+  type SignalRow,
+} from './rows.ts';
 
 /** Exists only in types. */
 declare const carried: unique symbol;
@@ -95,23 +105,24 @@ export function startWorkflow(
   const bytes = encodeInput(workflow, input);
   const fresh = nextSerial(router);
   // The keys of a run's steps derive from its serial. So a job that repeats the start after a restore must give it the same one.
-  const origin = originOfStart(tx, { feature: 'workflow', name, id: chosenId, input: bytes });
-  const serial = origin?.slice(0, fresh.length) ?? fresh;
-  const id = chosenId ?? serial;
+  const start = { feature: 'workflow', name, id: chosenId, input: bytes } as const;
+  const { identity = fresh, order = '' } = originOfStart(tx, start) ?? {};
+  const serial = identity.slice(0, fresh.length);
+  const id = chosenId ?? order + serial.slice(order.length);
   const rows = rowsOf(router, workflow, id);
-  const fields = { serial, version, keepResultMs };
   if (id === fresh) {
-    createRun(tx, rows, bytes, fields);
+    createRun(tx, rows, bytes, { serial, version, keepResultMs });
     return { id, started: Promise.resolve({ id, outcome: 'started' }) };
   }
-  const apply = async (within: Transaction): Promise<StartedWorkflow> => ({
-    id,
-    outcome: (await createIfFree(within, rows, bytes, fields)) ? 'started' : 'dropped',
-  });
+  const handlerOrigin = handlerOriginOf(tx, db, rows.queue, subjectOf(start), start);
+  const apply = async (within: Transaction): Promise<StartedWorkflow> => {
+    const fields = { serial: (await handlerOrigin?.(within))?.slice(0, fresh.length) ?? serial, version, keepResultMs };
+    return { id, outcome: (await createIfFree(within, rows, bytes, fields)) ? 'started' : 'dropped' };
+  };
   return { id, started: editsOf(tx, db).add(tx, { prepare: (within) => rows.read(within), apply }) };
 }
 
-type NewRun = Pick<Run, 'serial' | 'version' | 'parent' | 'keepResultMs'>;
+type NewRun = Pick<Run, 'serial' | 'identity' | 'version' | 'parent' | 'keepResultMs'>;
 
 /** Resolves to false if a run with the id is unfinished or still has its result. */
 export async function createIfFree(
@@ -124,8 +135,14 @@ export async function createIfFree(
   const isFree = run === undefined || (run.endMs !== undefined && (await tx.get(rows.listed('result'))) === undefined);
   if (!isFree) return false;
   if (run !== undefined && run.holder === undefined) rows.rememberId(tx, run);
-  // A job is about to delete all rows with the serial of the expired run.
-  createRun(tx, rows, input, run?.serial === fields.serial ? { ...fields, serial: nextSerial(rows.router) } : fields);
+  // A retried job repeats its start. The run keeps its keys, but not the serial, because the expired run's rows are about to be deleted.
+  const isRepeated = run !== undefined && identityOfRun(run) === fields.serial;
+  createRun(
+    tx,
+    rows,
+    input,
+    isRepeated ? { ...fields, serial: nextSerial(rows.router), identity: fields.serial } : fields,
+  );
   return true;
 }
 

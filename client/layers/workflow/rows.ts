@@ -11,7 +11,8 @@ import { encodeValue } from '../../wire/values/values.ts';
 import type { Handle } from '../handle.ts';
 import { putInLane } from '../queue/rows/place.ts';
 import type { QueueName } from '../queue/queue.ts';
-import { nextSerial, placeOf, QueueKeys, shardOf, timeOf, type Envelope, type Place } from '../queue/rows/rows.ts';
+import { nextSerial, orderPrefixOf, placeOf, QueueKeys, shardOf, timeOf } from '../queue/rows/rows.ts';
+import type { Envelope, Place, Rounds } from '../queue/rows/rows.ts';
 import type { TraceContext } from '../queue/tracing.ts';
 
 type Parts = readonly KeyPart[];
@@ -69,6 +70,8 @@ export interface Ending {
   readonly error?: string;
   readonly code?: string;
   readonly isCancelled?: true;
+  /** The step has failed or was given up, but its effect may stand, and no undo reverses it. Releases before 0.6.0 do not record it. */
+  readonly isUnsettled?: boolean;
 }
 
 export interface SignalRow extends Ending {
@@ -94,7 +97,7 @@ export interface LogRow extends StepRecord, Ending {
 export type Due = { readonly dueAt: number } | { readonly runAt: number };
 
 /** A wait that has begun, a child that was started, a step with an undo that is about to begin, or a step that will be tried again. */
-export interface OpenStep extends StepRecord {
+export interface OpenStep extends StepRecord, Omit<Rounds, 'round'> {
   readonly due?: Due | undefined;
   /** The attempts that count towards `maxAttempts`. */
   readonly failures?: number;
@@ -106,8 +109,12 @@ export interface OpenStep extends StepRecord {
   readonly awaitsOperator?: boolean;
   /** Unlike `awaitsOperator`, it outlasts a retry. */
   readonly tookEffect?: boolean;
-  /** How often the step has thrown `RetryLater`. */
+  /** The `round` of `Rounds`. */
   readonly deferrals?: number;
+  /** A worker was lost during an attempt, so `attempts` leaves it out. */
+  readonly wasInterrupted?: true;
+  /** The attempts since the run has failed. */
+  readonly settlingAttempts?: number;
   readonly isChildCancelled?: boolean;
   /** Whoever cancels the run cancels this child in the same commit. That needs its permission, so only lasting runs ask for it. */
   readonly directCancel?: 'wanted' | 'done' | undefined;
@@ -116,6 +123,8 @@ export interface OpenStep extends StepRecord {
 export interface Run {
   /** Tells this run from others that have had its id. */
   readonly serial: string;
+  /** Set if the keys and step ids derive from this instead of the serial. */
+  readonly identity?: string;
   /** The number of restarts. */
   readonly round: number;
   /** Undefined for a run that was started by name, until a worker takes it. */
@@ -184,7 +193,12 @@ export type WorkflowResult<Result = unknown> =
       /** Set if the run was cancelled, and its function caught that and continued. */
       readonly cancelled?: true;
     }
-  | { readonly status: 'compensated'; readonly error: string };
+  | {
+      readonly status: 'compensated';
+      readonly error: string;
+      /** The steps that may have taken effect, and were not undone. Absent if there are none. */
+      readonly possibleUndos?: readonly string[];
+    };
 
 /** `workflowResult` rejects for a termination. A caller that tells two statuses apart would take it for a success, or for undone. */
 export type StoredResult<Result = unknown> =
@@ -195,6 +209,8 @@ export function begunSteps({ handover, turn, length, waiting, parked }: Run): re
   if (waiting !== undefined && parked === undefined) return [];
   return handover?.turn === turn && handover.length === length ? handover.begun : undefined;
 }
+
+export const identityOfRun = ({ identity, serial }: Run): string => identity ?? serial;
 
 export const handedOver = (run: Run, begun: readonly string[] | undefined): Run => ({
   ...run,
@@ -262,7 +278,9 @@ export class RunRows implements RunName {
 
   /** Only such an id can be used again. */
   hasChosenId({ serial }: Run): boolean {
-    return !this.id.endsWith(serial);
+    // A serial that a job has derived is a hash. The generated id then has a time in place of its first characters.
+    const isDerived = /^[0-9a-f]+$/.test(serial);
+    return !this.id.endsWith(isDerived ? serial.slice(orderPrefixOf(serial).length) : serial);
   }
 
   /** Names the run whose steps have used the plain step ids. It outlasts the run, so it holds only a hash of the id. */
@@ -272,7 +290,7 @@ export class RunRows implements RunName {
 
   /** Other services may remember the ids of this run's steps for ever, so this row is never deleted. */
   rememberId(tx: Transaction, run: Run): void {
-    if (this.hasChosenId(run)) tx.set(this.idUse, run.serial);
+    if (this.hasChosenId(run)) tx.set(this.idUse, identityOfRun(run));
   }
 
   log({ serial, round }: Run, ...position: [number] | []): Parts {

@@ -21,9 +21,18 @@ import { cancelChildren } from './ending.ts';
 import { argumentOf, readInput } from './input.ts';
 import { Log, mayPass, persist, Superseded } from './log.ts';
 import { Replay } from './replay.ts';
-import { handedOver, labelOf, RunRows, wakeUpPriority, type Message, type Run, type RunName } from './rows.ts';
+import {
+  handedOver,
+  identityOfRun,
+  labelOf,
+  RunRows,
+  wakeUpPriority,
+  type Message,
+  type Run,
+  type RunName,
+} from './rows.ts';
 import { Slot, Slots } from './slots.ts';
-import { backoffOf } from './steps.ts';
+import { backoffMaxMsDefault, backoffOf } from './steps.ts';
 import { cancelledText, checkWorkflow, type Workflow } from './workflow.ts';
 
 /** A parked run waits for a deployment, and should continue soon after it. */
@@ -37,7 +46,7 @@ export class WorkflowWorker extends QueueWorker<Message> {
   constructor(db: Handle<Transaction>, definition: Workflow, options: WorkOptions = {}) {
     checkWorkflow(definition);
     refuseUnknown(options, workOptionNames, 'the options of runWorkflow');
-    const { maxAttempts = 10, timeoutMs = 300_000, backoffMs = 1_000, backoffMaxMs = 300_000 } = options;
+    const { maxAttempts = 10, timeoutMs = 300_000, backoffMs = 1_000, backoffMaxMs = backoffMaxMsDefault } = options;
     const settings = { maxAttempts, timeoutMs: limitOf('timeoutMs', timeoutMs), backoffMs, backoffMaxMs };
     const slots = new Slots(options.concurrency ?? 1);
     const host: Host = { definition, settings, slots, siblings: new Map(), warnings: new Set(), isStopping: false };
@@ -137,7 +146,7 @@ async function activate(host: Host, log: Log, { claim, signal }: JobRun<Message>
   const { db, keys } = consumer;
   const isUntouched = run.length === 0 && log.begun?.size === 0 && Object.keys(run.open).length === 0;
   host.registration ??= consumer.persist(() => db.transaction((tx) => registerUse(tx, keys, wakeUpPriority)));
-  const [input, entries, idUsedBy = run.serial] = await persist(consumer, slot, rows.id, () =>
+  const [input, entries, idUsedBy = identityOfRun(run)] = await persist(consumer, slot, rows.id, () =>
     Promise.all([
       readInput(db, rows, run),
       rows.readLog(db, run),
@@ -159,7 +168,7 @@ async function activate(host: Host, log: Log, { claim, signal }: JobRun<Message>
   }
   const replay = await replayed(host, log, input);
   log.begun ??= begunAfterCrash(replay, run, claim.envelope);
-  if (idUsedBy !== run.serial) await log.commit({ kind: 'reuse', name: '' }, () => ({ end: {} }));
+  if (idUsedBy !== identityOfRun(run)) await log.commit({ kind: 'reuse', name: '' }, () => ({ end: {} }));
   return new Activation(host, log, replay, claim.envelope.dueAt).run(signal);
 }
 

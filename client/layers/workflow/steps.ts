@@ -6,12 +6,14 @@ import { DtpError, type ErrorCode } from '../../wire/errors.ts';
 import { withPredictedResults } from '../calls/results.ts';
 import { isTransient, type Consumer } from '../queue/worker/consumer.ts';
 import { errorText } from '../queue/error-text.ts';
-import { setOrigin, withOrigin } from '../queue/rows/origin.ts';
+import { roundsAfter, withOrigin, type HandlerScope } from '../queue/rows/handler-origin.ts';
+import { setOrigin } from '../queue/rows/origin.ts';
+import { allRounds, type RoundName, type Rounds } from '../queue/rows/rows.ts';
 import { attemptsUsedBy, isA, isRefusal, looksLikeOutage, suspicionsAfter } from '../queue/worker/outage.ts';
 import { PermanentError, RetryLater } from '../queue/queue.ts';
 import { Superseded, type Change, type Changer, type Log } from './log.ts';
 import { owesUndo, type Pending } from './replay.ts';
-import { encodeLimited, nameFields, type Ending, type LogRow, type OpenStep, type Run } from './rows.ts';
+import { encodeLimited, identityOfRun, nameFields, type Ending, type LogRow, type OpenStep, type Run } from './rows.ts';
 import { inPart } from './scope.ts';
 import { dueAfter } from './time.ts';
 import { cancelledText, codeField, type WorkflowStep } from './workflow.ts';
@@ -49,6 +51,7 @@ export interface StepEvent {
 type FailureKind = 'counted' | 'final' | 'postponed' | 'bug' | 'unstorable';
 
 const stepChannel = tracingChannel<StepEvent, StepEvent>('dtp-cluster:step');
+export const backoffMaxMsDefault = 300_000;
 const stuckAfterAttempts = 3;
 const refusals: readonly ErrorCode[] = ['bound-crossed', 'unique-violation'];
 const mistakes: readonly ErrorCode[] = [
@@ -67,20 +70,25 @@ const mistakes: readonly ErrorCode[] = [
 
 export const cancelledEnd: Change = { end: { error: cancelledText, isCancelled: true } };
 
-export const endOf = (step: Pending, end: Partial<LogRow>): Partial<LogRow> => ({
-  ...end,
-  hasUndo: owesUndo(step, end),
-});
+/** `mayHaveEffect` is for a step that has ended without a result. */
+export function endOf(step: Pending, end: Partial<LogRow>, mayHaveEffect?: boolean): Partial<LogRow> {
+  const hasUndo = owesUndo(step, end);
+  const lacksUndo = step.kind === 'step' && step.undo !== undefined && !hasUndo;
+  return { ...end, hasUndo, ...(lacksUndo && { isUnsettled: mayHaveEffect === true }) };
+}
 
 /** It depends only on stored fields, so it is the same after a restore. */
-export const tokenOf = ({ serial, round }: Run, label: string): string =>
-  hash('sha256', `${serial} ${round} ${label}`).slice(0, 32);
+export const tokenOf = (run: Run, label: string): string =>
+  hash('sha256', `${identityOfRun(run)} ${run.round} ${label}`).slice(0, 32);
 
 export const isCancelled = (step: Pending, stored: Run): boolean =>
   !step.isProtected && (step.cancelled !== undefined || stored.cancel === 'requested');
 
 export const backoffOf = (consumer: Consumer, { backoffMs, backoffMaxMs }: StepSettings, attempts: number): number =>
   doubledMs(backoffMs * (1 + consumer.random() / 4), attempts - 1, backoffMaxMs);
+
+/** A step that asks for a longer delay is waiting, and not just being retried. */
+export const longestRetryMs = ({ backoffMaxMs }: StepSettings): number => Math.max(backoffMaxMs, backoffMaxMsDefault);
 
 function kindOf(error: unknown, step: Pending): FailureKind {
   if (isA(error, PermanentError)) return 'final';
@@ -97,18 +105,30 @@ function kindOf(error: unknown, step: Pending): FailureKind {
   return isA(error, ReferenceError) || (isA(error, TypeError) && error.cause === undefined) ? 'bug' : 'counted';
 }
 
+/** What the activation knows of a step when it begins an attempt. */
+export interface Circumstances {
+  /** An earlier attempt may have been under way in a worker that was lost. */
+  readonly wasInterrupted: boolean;
+  /** The run has failed, and the attempt is made only to learn the step's outcome. */
+  readonly isSettling: boolean;
+}
+
 export class StepAttempt {
   readonly #log: Log;
   readonly #step: Pending;
   readonly #settings: StepSettings;
+  readonly #circumstances: Circumstances;
   readonly #earlier: OpenStep | undefined;
+  readonly #usedRounds: Set<RoundName>;
   readonly #record: { readonly startMs: number; readonly attempts: number };
   /** Node.js creates its signal on first use, which is the costly part. */
   readonly #controller = new AbortController();
   #interrupt: ((reason: unknown) => void) | undefined;
   #isAbandoned = false;
 
-  constructor(log: Log, step: Pending, settings: StepSettings) {
+  constructor(log: Log, step: Pending, settings: StepSettings, circumstances: Circumstances) {
+    this.#circumstances = circumstances;
+    this.#usedRounds = new Set(circumstances.wasInterrupted ? allRounds : []);
     this.#log = log;
     this.#step = step;
     this.#settings = settings;
@@ -176,7 +196,7 @@ export class StepAttempt {
       // A getter, so that only the runs that use step ids leave a row behind.
       get id() {
         log.hasShownId = true;
-        return [rows.workflow, rows.id, isIdReused && run.serial, run.round, name].filter(Boolean).join('/');
+        return [rows.workflow, rows.id, isIdReused && identityOfRun(run), run.round, name].filter(Boolean).join('/');
       },
       idempotencyKey: tokenOf(run, label),
       attempt: this.#record.attempts,
@@ -189,22 +209,32 @@ export class StepAttempt {
         new DtpError('deadline-exceeded', `The ${label} did not finish within timeoutMs (${timeoutMs}).`),
       );
     const timer = timeoutMs === Infinity ? undefined : rows.router.later(timeoutMs, expire);
-    const origin = `${context.idempotencyKey} ${this.#earlier?.deferrals ?? 0}`;
+    const origin: HandlerScope = {
+      router: rows.router,
+      causeIn: (round) => `${context.idempotencyKey} ${this.#rounds[round] ?? 0}`,
+      onUse: (round) => void this.#usedRounds.add(round),
+    };
     slot.calls++;
     try {
       return await new Promise((resolve, reject) => {
         // It rejects first, because a step that returns on its signal has not done the work.
         this.#interrupt = (reason) => {
+          for (const round of allRounds) this.#usedRounds.add(round);
           reject(reason as Error);
           controller.abort(reason);
         };
-        Promise.resolve(inPart('step', () => withOrigin(origin, () => fn?.(context as never)))).then(resolve, reject);
+        inPart('step', () => withOrigin(origin, () => fn?.(context as never))).then(resolve, reject);
       });
     } finally {
       slot.calls--;
       this.#interrupt = undefined;
       timer?.cancel();
     }
+  }
+
+  get #rounds(): Rounds {
+    const { deferrals = 0, messageRound = 0, usedRounds = [] } = this.#earlier ?? {};
+    return { round: deferrals, messageRound, usedRounds };
   }
 
   #success(result: unknown): Change {
@@ -222,8 +252,11 @@ export class StepAttempt {
     const record = { ...this.#record, error: errorText(thrown) };
     const failures = (this.#earlier?.failures ?? 0) + (attemptsUsedBy(suspicions) || Number(kind === 'counted'));
     const maxAttempts = step.isUndo ? Infinity : (step.maxAttempts ?? this.#settings.maxAttempts);
-    if (!step.isUndo && (kind === 'final' || (kind === 'counted' && failures >= maxAttempts)))
-      return () => ({ end: endOf(step, { ...record, ...codeField(thrown) }) });
+    if (!step.isUndo && (kind === 'final' || (kind === 'counted' && failures >= maxAttempts))) {
+      // A refusal proves only that its own attempt has had no effect.
+      const mayHaveEffect = kind !== 'final' || record.attempts > 1 || this.#wasInterrupted;
+      return () => ({ end: endOf(step, { ...record, ...codeField(thrown) }, mayHaveEffect) });
+    }
     const awaitsOperator = kind === 'unstorable';
     const isUnlimited = kind === 'postponed' || maxAttempts === Infinity;
     const isStuck = awaitsOperator || kind === 'bug' || (isUnlimited && record.attempts >= stuckAfterAttempts);
@@ -236,25 +269,34 @@ export class StepAttempt {
 
   /** Counts no attempt. */
   #later({ delayMs, message }: RetryLater): Changer {
-    const deferrals = (this.#earlier?.deferrals ?? 0) + 1;
-    return this.#retry({ attempts: this.#record.attempts - 1, error: message, isStuck: false, deferrals }, delayMs);
+    return this.#retry({ attempts: this.#record.attempts - 1, error: message, isStuck: false }, delayMs, true);
+  }
+
+  get #wasInterrupted(): boolean {
+    return this.#circumstances.wasInterrupted || this.#earlier?.wasInterrupted === true;
   }
 
   /** If the run is cancelled or has failed, the activation then ends the step. */
-  #retry(fields: Partial<OpenStep>, delayMs: number | undefined): Changer {
+  #retry(fields: Partial<OpenStep>, delayMs: number | undefined, isRetryLater = false): Changer {
     const { consumer } = this.#log;
     const step = this.#step;
+    const { round, ...rounds } = roundsAfter(this.#rounds, this.#usedRounds, isRetryLater);
     const record = {
       ...this.#earlier,
       ...nameFields(step),
       ...this.#record,
       hasUndo: step.undo !== undefined,
+      ...rounds,
+      ...(round !== undefined && { deferrals: round }),
+      ...(this.#wasInterrupted && { wasInterrupted: true as const }),
+      ...(this.#circumstances.isSettling && { settlingAttempts: (this.#earlier?.settlingAttempts ?? 0) + 1 }),
       ...fields,
     };
+    // A stuck step is retried without end, and a delay beyond any backoff is like a sleep. `worker.idle()` waits for neither.
+    const isAwaited = record.isStuck !== true && (delayMs ?? 0) <= longestRetryMs(this.#settings);
     return async () => {
       const due = delayMs === undefined ? undefined : await dueAfter(consumer, delayMs);
-      // A stuck step is retried without end, so `worker.idle()` does not wait for it.
-      if (due !== undefined && record.isStuck !== true) consumer.noteRetry(due.dueAt);
+      if (due !== undefined && isAwaited) consumer.noteRetry(due.dueAt);
       return { open: [{ ...record, due }] };
     };
   }

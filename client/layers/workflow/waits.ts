@@ -123,7 +123,7 @@ export class Waits {
       const ends: [Pending, Partial<LogRow>][] = [];
       for (const step of steps) {
         const record = stored.open[step.label];
-        if (record?.child === undefined) ends.push([step, endOf(step, this.#cancelledRow(step, record))]);
+        if (record?.child === undefined) ends.push([step, this.#cancelledRow(step, record)]);
         else if (record.isChildCancelled !== true) open.push({ ...record, isChildCancelled: true });
       }
       await Promise.all(open.flatMap(({ child }) => (child ? [cancelChild(tx, this.#log.rows, child)] : [])));
@@ -131,15 +131,13 @@ export class Waits {
     });
   }
 
-  #cancelledRow({ kind, label }: Pending, record: OpenStep | undefined): Partial<LogRow> {
+  #cancelledRow(step: Pending, record: OpenStep | undefined): Partial<LogRow> {
+    const { kind, label } = step;
     // A row without an error is undone.
-    if (record?.tookEffect === true || record?.awaitsOperator === true) return { isCancelled: true };
+    if (record?.tookEffect === true || record?.awaitsOperator === true) return endOf(step, { isCancelled: true });
     const wasTried = record?.error !== undefined || this.#log.begun?.has(label) === true;
-    return {
-      isCancelled: true,
-      error: record?.error ?? cancelledText,
-      ...(kind === 'step' && !wasTried && { attempts: 0 }),
-    };
+    const error = record?.error ?? cancelledText;
+    return endOf(step, { isCancelled: true, error, ...(kind === 'step' && !wasTried && { attempts: 0 }) }, wasTried);
   }
 
   #startChildren(steps: readonly Pending[]): Promise<void> {

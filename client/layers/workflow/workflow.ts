@@ -127,6 +127,11 @@ export interface WorkflowOptions<Input = unknown, Output = Input, Signals = AnyS
   cancellation?: 'lasting' | 'once' | undefined;
   /** Keeps the rejections of runs from your `unhandledRejection` listener. Set it if that listener ends the process. */
   isolateRejections?: boolean | undefined;
+  /**
+   * When the function ends, the waits and later calls of its other branches reject with `WorkflowCancelled`, so that they can clean up.
+   * By default, a branch that has lost a race never continues.
+   */
+  stopBranches?: boolean | undefined;
 }
 
 export interface Workflow<Input = unknown, Result = unknown, Signals = unknown> extends WorkflowOutline<
@@ -142,6 +147,8 @@ export interface Workflow<Input = unknown, Result = unknown, Signals = unknown> 
   readonly cancellation?: 'lasting' | 'once';
   /** The option of this name that `workflow` was given. */
   readonly isolateRejections?: boolean;
+  /** The option of this name that `workflow` was given. */
+  readonly stopBranches?: boolean;
 }
 
 /** A step has failed for good. It has the message and `code` of the last error. Uncaught, it makes the run compensate. */
@@ -203,7 +210,15 @@ export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
   if (typeof fn !== 'function') throw invalid('fn', 'a function', fn);
   refuseUnknown(
     options,
-    { version: true, schema: true, signals: true, keepResultMs: true, cancellation: true, isolateRejections: true },
+    {
+      version: true,
+      schema: true,
+      signals: true,
+      keepResultMs: true,
+      cancellation: true,
+      isolateRejections: true,
+      stopBranches: true,
+    },
     'the options of workflow',
   );
   const { schema, signals, cancellation = 'once' } = options;
@@ -217,6 +232,7 @@ export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
     fn,
     cancellation,
     isolateRejections: flagOf('isolateRejections', options.isolateRejections),
+    stopBranches: flagOf('stopBranches', options.stopBranches),
     version: checkRange('version', options.version ?? 1, 1, Number.MAX_SAFE_INTEGER),
     schemas: {
       ...(schema !== undefined && { input: new Validator(name, schema) }),

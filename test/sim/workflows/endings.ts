@@ -1,9 +1,10 @@
 /**
- * Runs that catch every error get a lasting cancellation, a termination or both at a random moment, while their workers are stopped,
- * killed and paused. Even seeds have three nodes and random faults. In the others, a worker that has stopped has handed over its runs.
+ * Runs that catch every error get a lasting cancellation, a termination, both or a failure at a random moment, while their workers are
+ * stopped, killed and paused. Even seeds have three nodes and random faults. In the others, a worker that has stopped has handed over its
+ * runs. Only the left branch undoes the steps that have failed.
  */
 import assert from 'node:assert/strict';
-import { DtpError, workflow } from '../../../client/index.ts';
+import { DtpError, PermanentError, workflow } from '../../../client/index.ts';
 import type { Database, Transaction, Worker, Workflow, WorkflowContext } from '../../../client/index.ts';
 import { simulate, type Simulation } from '../../../node/testing/index.ts';
 
@@ -16,7 +17,14 @@ const settings = {
   onError() {},
 };
 const branches = ['left', 'right'];
-const fates = ['cancelled', 'cancelled twice', 'cancelled in a handover', 'terminated', 'cancelled and terminated'];
+const fates = [
+  'cancelled',
+  'cancelled twice',
+  'cancelled in a handover',
+  'terminated',
+  'cancelled and terminated',
+  'failed',
+];
 
 /** What the outside world has seen of one run. */
 class Observed {
@@ -68,7 +76,7 @@ class Endings {
           await wf
             .step(`book ${name}`, call(begun, `book ${name}`), {
               undo: call(undone, `book ${name}`),
-              undoOnFailure: true,
+              undoOnFailure: branch === 'left',
             })
             .catch(() => {});
           await Promise.allSettled([wf.step(`mail ${name}`, call(begun, `mail ${name}`))]);
@@ -82,7 +90,9 @@ class Endings {
         });
       }
     };
-    return workflow('trip', (wf) => Promise.all(branches.map((branch) => travel(wf, branch))), {
+    const fail = (wf: WorkflowContext): Promise<never> =>
+      wf.receive('fail').then(() => Promise.reject(new PermanentError('no')));
+    return workflow('trip', (wf) => Promise.all([fail(wf), ...branches.map((branch) => travel(wf, branch))]), {
       cancellation: 'lasting',
     });
   }
@@ -125,6 +135,8 @@ class Endings {
   async #end(fate: string, hadNoWorker: boolean): Promise<void> {
     const { db, sleep, random } = this.#sim;
     const seen = this.#runs.get(fate) as Observed;
+    if (fate === 'failed')
+      return void (await this.#commit((tx) => tx.signal('trip', fate, 'fail', null, { id: 'once' })));
     await this.#commit((tx) =>
       fate === 'terminated' ? tx.terminateWorkflow('trip', fate) : tx.cancelWorkflow('trip', fate),
     );
@@ -143,22 +155,27 @@ class Endings {
 
   async #check(fate: string): Promise<void> {
     const { db } = this.#sim;
-    const { begun, undone, cleaned, atEnding } = this.#runs.get(fate) as Required<Observed>;
+    const { begun, undone, cleaned, atEnding } = this.#runs.get(fate) as Observed;
     const result = await db.workflowResult('trip', fate, { timeoutMs: 60_000 }).catch((error: unknown) => {
       if (!(error instanceof DtpError) || error.details['run'] !== 'terminated') throw error;
       return { ...(error.details as { owedUndos: string[]; possibleUndos: string[] }), status: 'terminated' } as const;
     });
     const isTerminated = result.status === 'terminated';
     assert.ok(
-      fate.includes(result.status === 'compensated' ? 'cancelled' : result.status),
+      result.status === 'compensated' ? /cancelled|failed/.test(fate) : fate.includes(result.status),
       `${fate}: it is ${result.status}`,
     );
-    assert.equal(
-      await db.get([fate, 'transactions']),
-      atEnding.transactions,
-      `${fate}: a later transaction step committed`,
-    );
-    const owed = isTerminated ? [...result.owedUndos, ...result.possibleUndos] : [];
+    // A failure takes effect only when a worker has received its signal.
+    if (atEnding !== undefined)
+      assert.equal(
+        await db.get([fate, 'transactions']),
+        atEnding.transactions,
+        `${fate}: a later transaction step committed`,
+      );
+    const possibleUndos = ('possibleUndos' in result && result.possibleUndos) || [];
+    const owed = [...(isTerminated ? result.owedUndos : []), ...possibleUndos];
+    for (const name of isTerminated ? [] : possibleUndos)
+      assert.ok(name.includes('right') && !undone.has(name), `${fate}: ${name} is owed although it is undone`);
     for (const name of begun)
       assert.ok(
         name.startsWith('mail') || undone.has(name) || owed.includes(name),
@@ -168,8 +185,8 @@ class Endings {
       assert.ok(name.startsWith('count') || begun.has(name), `${fate}: ${name} never began, but is undone or owed`);
     for (const branch of branches) {
       // The commit before one step of a branch can precede the cancellation.
-      const late = [...begun].filter((name) => name.includes(branch) && !atEnding.begun.includes(name));
-      assert.ok(late.length <= (atEnding.hadNoWorker ? 0 : 1), `${fate}: ${late.join(' and ')} began afterwards`);
+      const late = [...begun].filter((name) => name.includes(branch) && atEnding?.begun.includes(name) === false);
+      assert.ok(late.length <= (atEnding?.hadNoWorker ? 0 : 1), `${fate}: ${late.join(' and ')} began afterwards`);
       const owedCount = owed.filter((name) => name.startsWith(`count ${branch}`)).length;
       assert.equal(
         (await db.get([fate, branch])) ?? 0,

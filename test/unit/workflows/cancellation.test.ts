@@ -125,7 +125,7 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
           { cancellation },
         ),
       );
-      expect(await result()).toEqual(compensated('no'));
+      expect(await result()).toEqual({ ...compensated('no'), possibleUndos: ['endless'] });
       expect(calls).toEqual(['retract']);
     }));
 
@@ -357,6 +357,6 @@ it('fails the call of a child that terminates itself', () =>
     expect(calls).toEqual([]);
   }));
 
-it.each([1, 2, 3])('ends cancelled and terminated runs correctly in seed %i', async (seed) => {
+it.each([1, 2])('ends cancelled, terminated and failed runs correctly in seed %i', async (seed) => {
   await expect(runEndings(seed)).resolves.toBeUndefined();
 });

@@ -10,6 +10,7 @@ import {
   WorkflowCancelled,
 } from '../../../client/index.ts';
 import { workflowKeys } from '../../../client/layers/workflow/rows.ts';
+import { apiNodes } from '../../nodes.ts';
 import { collect, forever, upTo } from '../queues/helpers.ts';
 import { compensated, completed, dayMs, raise, withRun } from './helpers.ts';
 
@@ -72,7 +73,10 @@ it('retries a step that times out, and undoes it only with undoOnFailure', () =>
         await wf.step('b', hang, { ...options('b'), undoOnFailure: true });
       }),
     );
-    expect(await result()).toEqual(compensated('The step "b" did not finish within timeoutMs (100).'));
+    expect(await result()).toEqual({
+      ...compensated('The step "b" did not finish within timeoutMs (100).'),
+      possibleUndos: ['a'],
+    });
     expect(calls).toEqual([1, 2, 1, 2, ['b', undefined], ['count', { value: 5, exact: true }]]);
   }));
 
@@ -127,7 +131,7 @@ it('sleeps until a date, frees the id after keepResultMs, and deletes all rows',
       expect(await db.count(workflowKeys('w').under('run'))).toBe(0);
       await expect(cluster.skip(-1)).rejects.toThrow(RangeError);
     },
-    { nodes: 3 },
+    { nodes: apiNodes },
   ));
 
 it.each([

@@ -10,6 +10,7 @@ import { editsOf } from './edits.ts';
 import { dueAtHome, homeOf, nextId } from '../rows/ids.ts';
 import { splitOptions } from '../limited.ts';
 import { Locator } from '../rows/locate.ts';
+import { handlerOriginOf, isInHandler, type HandlerOrigin } from '../rows/handler-origin.ts';
 import { contentOf, hasOrigin, originOf } from '../rows/origin.ts';
 import { admit, reserve } from '../rows/place.ts';
 import { checkDelay, checkName, checkQueue, encodeMessage, plainQueue, yearMs, type Queue } from '../queue.ts';
@@ -48,6 +49,7 @@ interface Addition {
   readonly ifPresent?: EnqueueOptions['ifPresent'];
   /** Drops the message if its ordering key has an unfinished one. */
   readonly skipsIfBusy?: boolean;
+  readonly handlerOrigin?: HandlerOrigin | undefined;
 }
 
 const optionNames: Record<keyof EnqueueOptions, true> = {
@@ -101,8 +103,22 @@ function additionOf(tx: Transaction, db: Handle, ...[queue, message, options = {
   // Sagas and workflows keep their identity in their own rows.
   const isFollowUp = queue.feature === 'queue' && hasOrigin(tx);
   const origin = isFollowUp ? originOf(tx, `message\0${queue.name}\0${id ?? contentOf(body)}`) : undefined;
-  const envelope = { serial, body, ...fields, ...(origin !== undefined && { origin }), ...captureTrace(queue.name) };
-  return { keys, envelope, delayMs, ifPresent };
+  const envelope = {
+    serial,
+    body,
+    ...fields,
+    ...(origin !== undefined && { origin: origin.identity }),
+    ...(origin?.order !== undefined && { originOrder: origin.order }),
+    ...captureTrace(queue.name),
+  };
+  // A message that cannot be dropped as a repetition is a new one each time.
+  const isRepeatable =
+    queue.feature === 'queue' && id !== undefined && ifPresent !== 'replace' && fields.deduplicateMs !== 0;
+  const handlerOrigin =
+    isRepeatable && isInHandler(tx)
+      ? handlerOriginOf(tx, db, keys, `message\0${queue.name}\0${id}\0${contentOf(body)}`)
+      : undefined;
+  return { keys, envelope, delayMs, ifPresent, handlerOrigin };
 }
 
 function fieldsOf(options: EnqueueOptions): Partial<Envelope> {
@@ -144,7 +160,7 @@ function delayStartMs(tx: Transaction, db: Handle, keys: QueueKeys): Promise<num
 
 /** Returns undefined if the message needed no read, and is already added. */
 export function addMessage(tx: Transaction, db: Handle, addition: Addition): PromiseLike<Enqueued> | undefined {
-  const { keys, envelope, delayMs = 0, ifPresent, skipsIfBusy = false } = addition;
+  const { keys, envelope, delayMs = 0, ifPresent, skipsIfBusy = false, handlerOrigin } = addition;
   const reads = keysToRead(keys, envelope);
   const id = idOf(envelope);
   if (delayMs === 0 && reads.length === 0 && envelope.priority === undefined)
@@ -153,13 +169,15 @@ export function addMessage(tx: Transaction, db: Handle, addition: Addition): Pro
   let stored = envelope;
   const prepare = async (within: Transaction): Promise<void> => {
     const start = delayMs > 0 ? delayStartMs(within, db, keys) : undefined;
-    const [startMs] = await Promise.all([
+    const [startMs, origin] = await Promise.all([
       start,
+      handlerOrigin?.(within),
       within.getMany(reads),
       locator?.find(within),
       registerUse(within, keys, envelope.priority),
     ]);
     if (startMs !== undefined) stored = { ...envelope, dueAt: startMs + delayMs };
+    if (origin !== undefined) stored = { ...stored, origin };
   };
   const add = async (within: Transaction): Promise<Enqueued['outcome']> => {
     if (envelope.id === undefined) return addAtHome(within, db, keys, stored);

@@ -9,6 +9,7 @@ import { checkPriority } from './enqueue.ts';
 import { limited, splitOptions, type LimitedHandle } from '../limited.ts';
 import { checkName, checkQueue, encodeMessage, type Queue, type QueueName } from '../queue.ts';
 import { QueueKeys } from '../rows/rows.ts';
+import { seedIn } from '../rows/settings.ts';
 
 const missedPolicies = ['once', 'all', 'skip'] as const;
 const overlapPolicies = ['allow', 'skip', 'wait'] as const;
@@ -42,6 +43,8 @@ export interface StoredSchedule {
   readonly nextAt: number;
   /** The former `nextAt`, if the clocks were set back. */
   readonly rewoundFrom?: number | undefined;
+  /** Set by a restore. It matters only until the queue has a seed. */
+  readonly wasRestored?: true;
 }
 
 const fieldNames: Record<keyof Schedule, true> = {
@@ -71,6 +74,7 @@ export async function setSchedule(
   const [common, given] = splitOptions(options);
   const [db, keys, schedule] = [limited(handle, common), new QueueKeys(queue), checked(queue, name, given)];
   const nowMs = await calendarTime(db, keys);
+  await db.transaction((tx) => seedIn(tx, db, keys));
   return db.transaction((tx) => store(tx, keys, name, schedule, nowMs));
 }
 
@@ -88,6 +92,7 @@ export async function setSchedules(
   const schedules = new Map(Object.entries(given).map(([name, each]) => [name, checked(queue, name, each)]));
   const [db, keys] = [limited(handle, options), new QueueKeys(queue)];
   const nowMs = await calendarTime(db, keys);
+  if (schedules.size > 0) await db.transaction((tx) => seedIn(tx, db, keys));
   return db.transaction(async (tx) => {
     for (const { key } of await tx.list(keys.control('schedule'), { keysOnly: true }).toArray())
       if (!schedules.has(key[2] as string)) tx.delete(key);

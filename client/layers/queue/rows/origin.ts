@@ -1,12 +1,11 @@
 /**
  * Identifies what a job's transaction starts. After a restore the job runs again, and the sagas, runs and messages that it starts must
- * get the idempotency keys that other systems have already seen.
+ * get the idempotency keys that other systems have already seen. handler-origin.ts does the same for a handler's other transactions.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { hash } from 'node:crypto';
 import type { Router } from '../../../connection/routing.ts';
 import type { Transaction } from '../../../transaction/transaction.ts';
-import { idOf, type Envelope, type QueueKeys } from './rows.ts';
+import { idOf, orderPrefixAt, orderPrefixOf, type Envelope, type QueueKeys, type Seed } from './rows.ts';
 
 /** A saga or run that is being started. */
 export interface Start {
@@ -17,20 +16,38 @@ export interface Start {
   readonly input: Uint8Array;
 }
 
-/** A function gives the text that stands for the cause and the subject together. */
-type Cause = string | ((subject: string, start?: Start) => string);
+export interface Origin {
+  readonly identity: string;
+  /** Sorts by the time of the job from which all this follows. Like the identity, it is the same after a restore. */
+  readonly order?: string | undefined;
+}
 
-const textOf = (cause: Cause, subject: string, start?: Start): string =>
-  typeof cause === 'string' ? `${cause}\0${subject}` : cause(subject, start);
+/** A function combines the cause with the subject. The identity that it gives is not yet hashed. */
+export type Cause = string | ((subject: string, start?: Start) => Origin);
+
+export const resolveCause = (cause: Cause, subject: string, start?: Start): Origin =>
+  typeof cause === 'string' ? { identity: `${cause}\0${subject}` } : cause(subject, start);
 
 /** By attempt. `uses` counts the calls of `originOf` for each subject. */
 const causes = new WeakMap<object, { readonly cause: Cause; readonly uses: Map<string, number> }>();
 
-const digest = (...parts: readonly (string | number)[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 32);
+export const digest = (...parts: readonly (string | number)[]): string =>
+  hash('sha256', JSON.stringify(parts)).slice(0, 32);
 
 /** Unique to a message. Unlike a serial, it is the same if a job or schedule enqueues the message again after a restore. */
 export function identityOf(queue: string, envelope: Envelope): string {
-  return envelope.scheduledFor === undefined ? (envelope.origin ?? envelope.serial) : digest(queue, idOf(envelope));
+  // A worker of 0.4.0 stores no origin with an occurrence.
+  return envelope.origin ?? (envelope.scheduledFor === undefined ? envelope.serial : digest(queue, idOf(envelope)));
+}
+
+/** Unrelated databases have equal schedules, so only the queue's seed tells their occurrences apart. */
+export function identityOfOccurrence(queue: string, id: string, scheduledFor: number, seed: Seed): string {
+  return scheduledFor < (seed.fromMs ?? -Infinity) ? digest(queue, id) : digest(queue, id, seed.value);
+}
+
+function orderOf({ scheduledFor, origin, originOrder, serial }: Envelope): string | undefined {
+  if (scheduledFor !== undefined) return orderPrefixAt(scheduledFor);
+  return origin === undefined ? orderPrefixOf(serial) : originOrder;
 }
 
 interface Worker {
@@ -60,12 +77,13 @@ export function causeOfJobs(
     if (owner === undefined) {
       if (start !== undefined)
         warn(consumer, start, "In a batch, start it with { id: job.id }, or in the job's own done.");
-      return textOf((common ??= digest(...envelopes.map(causeOf).sort())), subject);
+      common ??= digest(...envelopes.map(causeOf).sort());
+      return { identity: `${common}\0${subject}`, order: orderOf(envelopes[0] as Envelope) };
     }
     // A job that another job has enqueued again has a new generated id. A saga's keys depend on its id, unlike those of a run.
     if (start?.feature === 'saga' && owner.origin !== undefined && subject.includes(owner.serial))
       warn(consumer, start, 'Its id contains the generated id of the job. Enqueue that job with an id.');
-    return textOf(causeOf(owner), subject.replaceAll(owner.serial, '\0job'));
+    return { identity: `${causeOf(owner)}\0${subject.replaceAll(owner.serial, '\0job')}`, order: orderOf(owner) };
   };
 }
 
@@ -84,45 +102,22 @@ export function setOrigin(tx: Transaction, cause: Cause): void {
 export const hasOrigin = (tx: Transaction): boolean => causes.has(tx.attempt());
 
 /**
- * 32 hexadecimal digits, or undefined if the transaction is not that of a job. `subject` names what is started. Only calls with the
- * same subject depend on their order, so without a chosen id the subject should include `contentOf` the input.
+ * Undefined if the transaction is not that of a job. The identity has 32 hexadecimal digits. `subject` names what is started. Only calls
+ * with the same subject depend on their order, so without a chosen id the subject should include `contentOf` the input.
  */
-export function originOf(tx: Transaction, subject: string, start?: Start): string | undefined {
+export function originOf(tx: Transaction, subject: string, start?: Start): Origin | undefined {
   const found = causes.get(tx.attempt());
   if (found === undefined) return undefined;
   const use = found.uses.get(subject) ?? 0;
   found.uses.set(subject, use + 1);
-  return digest(textOf(found.cause, subject, start), use);
+  const { identity, order } = resolveCause(found.cause, subject, start);
+  return { identity: digest(identity, use), order };
 }
 
 export const contentOf = (encoded: Uint8Array): string => hash('sha256', encoded);
 
-/** The running handler or step. `uses` counts the transactions that have committed a start, by subject. */
-const scopes = new AsyncLocalStorage<{
-  readonly cause: Cause;
-  readonly onUse: (() => void) | undefined;
-  uses?: Map<string, number>;
-}>();
+export const subjectOf = ({ feature, name, id, input }: Start): string =>
+  `${feature}\0${name}\0${id ?? `\0${contentOf(input)}`}`;
 
-/** Gives an origin to the transactions that a handler makes by itself. `onUse` is called when one has committed a start. */
-export function withOrigin<R>(cause: Cause, fn: () => R, onUse?: () => void): R {
-  return scopes.run({ cause, onUse }, fn);
-}
-
-/** Also works outside `done`. Such a transaction commits again with each attempt, so only a chosen id makes it the same start. */
-export function originOfStart(tx: Transaction, start: Start): string | undefined {
-  const { feature, name, id, input } = start;
-  if (id === undefined)
-    return hasOrigin(tx) ? originOf(tx, `${feature}\0${name}\0\0${contentOf(input)}`, start) : undefined;
-  const subject = `${feature}\0${name}\0${id}`;
-  const scope = scopes.getStore();
-  if (hasOrigin(tx) || scope === undefined) return originOf(tx, subject, start);
-  const uses = (scope.uses ??= new Map<string, number>());
-  const use = uses.get(subject) ?? 0;
-  tx.attempt().afterOutcome(({ kind }) => {
-    if (kind !== 'committed') return;
-    uses.set(subject, use + 1);
-    scope.onUse?.();
-  });
-  return digest('handler', textOf(scope.cause, subject, start), use);
-}
+export const originOfStart = (tx: Transaction, start: Start): Origin | undefined =>
+  hasOrigin(tx) ? originOf(tx, subjectOf(start), start) : undefined;

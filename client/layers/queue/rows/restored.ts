@@ -1,25 +1,34 @@
-/** A restore gives all rows new versions. A message keeps its old one in its envelope, so that a relay can still order it. */
+/**
+ * A restore gives all rows new versions. A message keeps its old one in its envelope, so that a relay can still order it. A schedule is
+ * marked, because its next occurrences may already have run.
+ */
 import { decodeKey } from '../../../keys/keys.ts';
 import type { Key, Value, Version } from '../../../wire/messages/transaction.ts';
 import { isFeatureKey } from '../../../wire/placement/feature-range.ts';
 import { decodeValue, encodeValue } from '../../../wire/values/values.ts';
-import { isMessageFamily, type Envelope } from './rows.ts';
+import { isMessageFamily, isScheduleKey, type Envelope } from './rows.ts';
 
-/** The value to restore for a row of a backup. It is the same object unless the row is a message. */
+/** The value to restore for a row of a backup. It is the same object unless the row is a message or a schedule. */
 export function valueToRestore(key: Key, version: Version, value: Value): Value {
-  const envelope = value !== null && isFeatureKey(key) ? envelopeOf(key, value) : null;
-  if (envelope === null) return value;
+  if (value === null || !isFeatureKey(key)) return value;
+  try {
+    const parts = decodeKey(key);
+    if (isMessageFamily(parts[0])) return messageToRestore(value, version);
+    return isScheduleKey(parts) ? scheduleToRestore(value) : value;
+  } catch {
+    // A client can store any bytes under such a key. They must not prevent the restore.
+    return value;
+  }
+}
+
+function messageToRestore(value: Uint8Array, version: Version): Uint8Array {
+  const envelope = decodeValue(value) as Envelope | null;
+  if (typeof envelope?.serial !== 'string') return value;
   const [times, committed] = envelope.restored ?? [0, envelope.committed ?? version];
   return encodeValue({ ...envelope, restored: [times + 1, committed] } satisfies Envelope);
 }
 
-function envelopeOf(key: Key, value: Uint8Array): Envelope | null {
-  try {
-    if (!isMessageFamily(decodeKey(key)[0])) return null;
-    const envelope = decodeValue(value) as Envelope | null;
-    return typeof envelope?.serial === 'string' ? envelope : null;
-  } catch {
-    // A client can store any bytes under such a key. They must not prevent the restore.
-    return null;
-  }
+function scheduleToRestore(value: Uint8Array): Uint8Array {
+  const schedule = decodeValue(value) as { nextAt?: unknown } | null;
+  return typeof schedule?.nextAt === 'number' ? encodeValue({ ...schedule, wasRestored: true }) : value;
 }

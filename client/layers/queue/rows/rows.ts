@@ -54,8 +54,24 @@ export interface AttemptError {
   readonly stack?: string;
 }
 
+/**
+ * A handler can use an id again after `RetryLater`, and means something new by it. So what it starts outside `done` belongs to a round.
+ * See handler-origin.ts.
+ */
+export interface Rounds {
+  /** How often the handler has started a saga or run, and then thrown `RetryLater`. */
+  readonly round?: number;
+  /** The same for messages. */
+  readonly messageRound?: number;
+  /** The rounds that an earlier attempt may have used. The next `RetryLater` ends them. */
+  readonly usedRounds?: readonly RoundName[];
+}
+
+export const allRounds = ['round', 'messageRound'] as const;
+export type RoundName = (typeof allRounds)[number];
+
 /** A stored message. Fields with their default value are left out. */
-export interface Envelope {
+export interface Envelope extends Rounds {
   /** Unique, and increasing for each producer. It is also the message's id, unless the caller gave one. */
   readonly serial: string;
   readonly body: Uint8Array;
@@ -63,8 +79,8 @@ export interface Envelope {
   readonly deduplicateMs?: number;
   /** Present if a schedule or a job's transaction enqueued the message. See origin.ts. */
   readonly origin?: string;
-  /** How often the handler has started something and then thrown `RetryLater`. The next round's starts are new ones. */
-  readonly round?: number;
+  /** The `order` of that origin. */
+  readonly originOrder?: string;
   readonly priority?: number;
   /** The end of a delay or backoff, in the cluster's time. It replaces `runAt`. */
   readonly dueAt?: number;
@@ -146,7 +162,15 @@ export interface Blockage {
   readonly error: string;
 }
 
+/** A random value that tells a queue from those of the same name in unrelated databases. It never changes, and backups include it. */
+export interface Seed {
+  readonly value: string;
+  /** Earlier occurrences of schedules do not use it. A worker of 0.5.0 may have run them before the database was restored. */
+  readonly fromMs?: number;
+}
+
 export interface Settings {
+  readonly seed?: Seed;
   readonly limit?: QueueLimit | undefined;
   /** Set by the first cancellation or replacement. From then on, claims validate their messages. */
   readonly isEdited?: boolean;
@@ -168,6 +192,10 @@ const [messageMark, laneMark] = ['m', 'l'];
 
 export function isMessageFamily(part: unknown): boolean {
   return Array.isArray(part) && part[1] === 'queue' && part[3] === messageMark;
+}
+
+export function isScheduleKey([family, kind]: Key): boolean {
+  return Array.isArray(family) && family[1] === 'queue' && family[3] === 'control' && kind === 'schedule';
 }
 
 /** Undefined for a key that is not that of a message. */
@@ -317,6 +345,9 @@ const digits = (value: number, width: number): string => value.toString(36).padS
 export const positionAt = (timeMs: number): string =>
   digits(Math.min(timeMax, Math.max(0, Math.ceil(timeMs))), timeDigits);
 export const timeOf = (position: string): number => Number.parseInt(position.slice(0, timeDigits), 36);
+/** The start of a serial, which orders it among the others: the time and a counter. */
+export const orderPrefixOf = (serial: string): string => serial.slice(0, timeDigits + 3);
+export const orderPrefixAt = (timeMs: number): string => positionAt(timeMs) + digits(0, 3);
 export const lowest = (a: string | undefined, b: string): string => (a !== undefined && a < b ? a : b);
 
 /** A producer fills one lane at a time, so that its messages stay in order and a worker can claim many at once. */

@@ -1,8 +1,11 @@
 /** The settings that producers add to a queue when they first use a feature. They are never removed. */
+import type { OperationOptions } from '../../../options.ts';
+import { routerOf } from '../../../router-of.ts';
 import type { Transaction } from '../../../transaction/transaction.ts';
 import { DtpError } from '../../../wire/errors.ts';
 import type { Handle } from '../../handle.ts';
-import type { QueueKeys, Settings } from './rows.ts';
+import { clockOf } from '../clock.ts';
+import type { QueueKeys, Seed, Settings } from './rows.ts';
 import { limits } from '../../../wire/limits.ts';
 
 /** A priority, or cancelling and replacing. */
@@ -36,18 +39,42 @@ export async function registerUse(tx: Transaction, keys: QueueKeys, use: Use | u
   const found = outside.get(attempt);
   if (found === undefined) return write(tx);
   const { db, registered } = found;
-  const writeSeparately = async (): Promise<void> => {
-    // The attempt's own deadline comes first, so that its caller never gets this transaction's unknown outcome.
-    const timeoutMs = Math.min(limits.deadlineMsMax, Math.ceil(attempt.remainingMs) + 1_000);
-    const options = { signal: attempt.signal, timeoutMs };
-    try {
-      if (withUse(await db.get<Settings | undefined>(key, options), use)) await db.transaction(write, options);
-    } catch (error) {
-      if (error instanceof DtpError && !error.definite) attempt.retry(error);
-      throw error;
-    }
+  const writeSeparately = async (options: OperationOptions): Promise<void> => {
+    if (withUse(await db.get<Settings | undefined>(key, options), use)) await db.transaction(write, options);
   };
   const name = `${use} ${keys.feature} ${keys.name}`;
-  if (!registered.has(name)) registered.set(name, writeSeparately());
+  if (!registered.has(name)) registered.set(name, beside(tx, writeSeparately));
   return registered.get(name);
 }
+
+/** Makes calls that belong to the attempt, but commit by themselves. */
+async function beside<R>(tx: Transaction, calls: (options: OperationOptions) => Promise<R>): Promise<R> {
+  const attempt = tx.attempt();
+  // The attempt's own deadline comes first, so that its caller never gets this transaction's unknown outcome.
+  const timeoutMs = Math.min(limits.deadlineMsMax, Math.ceil(attempt.remainingMs) + 1_000);
+  try {
+    return await calls({ signal: attempt.signal, timeoutMs });
+  } catch (error) {
+    if (error instanceof DtpError && !error.definite) attempt.retry(error);
+    throw error;
+  }
+}
+
+/** Draws the queue's seed if it has none. */
+export async function seedIn(tx: Transaction, db: Handle<unknown>, keys: QueueKeys): Promise<Seed> {
+  const key = keys.control('settings');
+  const settings = await tx.get<Settings | undefined>(key);
+  if (settings?.seed !== undefined) return settings.seed;
+  const router = routerOf(db);
+  const schedules = await tx.list<{ wasRestored?: true } | null>(keys.control('schedule')).toArray();
+  const seed = {
+    value: Array.from({ length: 4 }, () => router.environment.randomUint32().toString(16).padStart(8, '0')).join(''),
+    ...(schedules.some(({ value }) => value?.wasRestored) && { fromMs: clockOf(router).calendarMs }),
+  };
+  tx.set(key, { ...settings, seed });
+  return seed;
+}
+
+/** `seedIn` outside the application's transaction. */
+export const seedFor = (tx: Transaction, db: Handle, keys: QueueKeys): Promise<Seed> =>
+  beside(tx, (options) => db.transaction((own) => seedIn(own, db, keys), options));

@@ -119,7 +119,7 @@ async function runBatch<Message>(
     const tooLarge = [error, doneError].find((each) => codeOf(each) === 'transaction-too-large');
     const isSplit = tooLarge !== undefined && split(openRuns(), batching, tooLarge);
     // Only the handler's own `RetryLater` begins a round in which an id stands for a new run.
-    if (isSplit || isCancellation(error)) for (const run of openRuns()) delete run.forRetry.round;
+    if (isSplit || isCancellation(error)) for (const run of openRuns()) run.staysInRound = true;
     // The other jobs are not at fault if one of them was cancelled.
     common = { error: isSplit || isCancellation(error) ? new RetryLater({ delayMs: 0 }) : error };
   }

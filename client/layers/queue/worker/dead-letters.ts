@@ -4,7 +4,8 @@ import { decodeValue } from '../../../wire/values/values.ts';
 import type { Transaction } from '../../transaction.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { errorText } from '../error-text.ts';
-import { identityOf, withOrigin } from '../rows/origin.ts';
+import { withOrigin } from '../rows/handler-origin.ts';
+import { identityOf } from '../rows/origin.ts';
 import { isRefusal, looksLikeOutage, suspicionsAfter } from './outage.ts';
 import { attemptsOf, idOf, timeOf, type AttemptError, type Envelope } from '../rows/rows.ts';
 
@@ -67,7 +68,8 @@ export class DeadLetterHook {
     try {
       // Not `setOrigin`: a dead letter that is retried can come here again.
       const cause = `${identityOf(this.#consumer.keys.name, envelope)} dead`;
-      await this.#consumer.inOwnContext(() => withOrigin(cause, () => listener(tx, deadLetterOf(envelope))));
+      const scope = { router: this.#consumer.router, causeIn: () => cause };
+      await this.#consumer.inOwnContext(() => withOrigin(scope, () => listener(tx, deadLetterOf(envelope))));
     } finally {
       isRunning = false;
     }

@@ -10,7 +10,7 @@ import { put, putInLane } from '../rows/place.ts';
 import { PermanentError, RetryLater } from '../queue.ts';
 import { release } from './release.ts';
 import { advanceChain, retireId, unmarkStuck } from '../rows/remove.ts';
-import { crashesOf, readHeads, type AttemptError, type Envelope, type Place } from '../rows/rows.ts';
+import { allRounds, crashesOf, readHeads, type AttemptError, type Envelope, type Place } from '../rows/rows.ts';
 import { claimedVersion, isSuccessor, startSuccessor } from '../rows/successors.ts';
 import { doubledMs } from '../../../wire/backoff.ts';
 
@@ -80,7 +80,7 @@ export class Failures {
   }
 
   /** Does nothing if the claim has ended, so it can be repeated. */
-  record(claim: Claim, thrown: unknown, fault: Fault, forRetry: Partial<Envelope>): Promise<void> {
+  record(claim: Claim, thrown: unknown, fault: Fault, fields: Partial<Envelope>): Promise<void> {
     const { db, keys, router } = this.#consumer;
     const key = keys.message(claim, claim.position);
     const { failures = 0, outages = 0 } = claim.envelope;
@@ -101,9 +101,9 @@ export class Failures {
       if (entry === undefined || claimedVersion(entry, claim) !== claim.version) return;
       if (isSuccessor(entry.value, claim)) return startSuccessor(tx, router, keys, claim, entry.value);
       unmarkStuck(tx, keys, claim.envelope);
-      if (isA(thrown, RetryLater)) return this.#retry(tx, claim, { ...claim.envelope, ...forRetry }, thrown.delayMs);
+      if (isA(thrown, RetryLater)) return this.#retry(tx, claim, { ...claim.envelope, ...fields }, thrown.delayMs);
       if (claim.envelope.isGap === true) return this.#retry(tx, claim, claim.envelope, 0);
-      const failure = this.#failure({ ...claim.envelope, ...counts, suspicions }, thrown, kind);
+      const failure = this.#failure({ ...claim.envelope, ...fields, ...counts, suspicions }, thrown, kind);
       if (await this.#gaveUp(tx, claim, failure)) return;
       if (!isAtFault) tx.set(keys.stuck(claim.envelope.serial), true, { expireInMs: stuckMarkerMs });
       const { backoffMs, backoffMaxMs } = this.#settings;
@@ -153,7 +153,13 @@ export class Failures {
     const lostBy = leases.filter((_lease, i) => excuses[i] === undefined);
     const before = { ...envelope, excusedLeases: excusedLeases + leases.length - lostBy.length };
     const tagged = isTagged(lease) && { lostTaggedLeases: (envelope.lostTaggedLeases ?? 0) + 1 };
-    const after = { ...before, ...tagged, lostLeases: lostLeases + 1, lostBy: lostBy.slice(-errorsKept) };
+    const after = {
+      ...before,
+      ...tagged,
+      lostLeases: lostLeases + 1,
+      lostBy: lostBy.slice(-errorsKept),
+      usedRounds: allRounds,
+    };
     const reason = 'The worker’s lease expired: its process died, blocked its event loop, or lost the cluster.';
     const failure = this.#failure(
       after,

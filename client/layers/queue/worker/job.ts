@@ -8,16 +8,19 @@ import { noEffects, type Completions, type Effects } from './completion.ts';
 import type { Consumer } from './consumer.ts';
 import type { Failures, Fault } from './failures.ts';
 import { isCancellation, jobCancelled, leaseLost } from './lease.ts';
-import { causeOfJobs, identityOf, withOrigin } from '../rows/origin.ts';
+import { keepingScopes, roundsAfter, withOrigin } from '../rows/handler-origin.ts';
+import { causeOfJobs, identityOf, type Cause } from '../rows/origin.ts';
 import { clusterAnswers, attemptsUsedBy, codeOf, isA, isTimeout, looksLikeOutage, suspicionsAfter } from './outage.ts';
 import { Progress } from './progress.ts';
 import { decodeMessage, RetryLater, type Queue } from '../queue.ts';
-import { attemptsOf, idOf, timeOf } from '../rows/rows.ts';
+import { allRounds, attemptsOf, idOf, timeOf, type RoundName } from '../rows/rows.ts';
 import { jobChannel, traceJob } from '../tracing.ts';
 
 export interface Job<Message = unknown> {
-  /** The same in every attempt. Pass it to other systems as an idempotency key. */
+  /** The id that `enqueue` returned, or the schedule's name and time. Other jobs can have it later, or in another queue or database. */
   readonly id: string;
+  /** For other services. It is the same in all attempts and after a restore, and no other job has it. */
+  readonly idempotencyKey: string;
   readonly message: Message;
   /** 1 for the first attempt. Failures, outages and lost leases all raise it. */
   readonly attempt: number;
@@ -64,6 +67,7 @@ export interface JobContext<Message> {
 
 class DeliveredJob<Message> implements Job<Message> {
   readonly id: string;
+  readonly idempotencyKey: string;
   readonly message: Message;
   readonly attempt: number;
   readonly done: Job['done'];
@@ -71,6 +75,7 @@ class DeliveredJob<Message> implements Job<Message> {
 
   constructor(run: JobRun<Message>, message: Message) {
     this.id = idOf(run.claim.envelope);
+    this.idempotencyKey = identityOf(run.consumer.keys.name, run.claim.envelope);
     this.message = message;
     this.attempt = attemptsOf(run.claim.envelope) + 1;
     this.done = (fn, options) => run.done(fn, options);
@@ -102,7 +107,10 @@ export class JobRun<Message> {
   /** The id that `onError` gets. */
   subject: string;
   /** Stored in the message if the attempt ends with `RetryLater`. */
-  readonly forRetry: { batchMax?: number; round?: number } = {};
+  readonly forRetry: { batchMax?: number } = {};
+  /** The `RetryLater` that ends the attempt is the worker's, so the next attempt repeats this one. */
+  staysInRound = false;
+  readonly #usedRounds: RoundName[] = [];
   onAbort: ((reason: DtpError) => void) | undefined;
   #progress: Progress | undefined;
   readonly #context: JobContext<Message>;
@@ -172,23 +180,28 @@ export class JobRun<Message> {
     throw error;
   }
 
-  withOrigin<R>(cause: string, fn: () => R): R {
-    const { round = 0 } = this.claim.envelope;
-    return withOrigin(`${cause} ${round}`, fn, () => void (this.forRetry.round = round + 1));
+  withOrigin<R>(cause: string, fn: () => R): Promise<Awaited<R>> {
+    const causeIn = (round: RoundName): Cause => `${cause} ${this.claim.envelope[round] ?? 0}`;
+    return withOrigin({ router: this.consumer.router, causeIn, onUse: (round) => this.#useRound(round) }, fn);
+  }
+
+  #useRound(round: RoundName): void {
+    if (!this.#usedRounds.includes(round)) this.#usedRounds.push(round);
   }
 
   /** `withOrigin` for the handler of a job or batch. */
-  static withOrigins<M, R>(runs: readonly JobRun<M>[], fn: () => R): R {
+  static withOrigins<M, R>(runs: readonly JobRun<M>[], fn: () => R): Promise<Awaited<R>> {
     const { consumer } = runs[0] as JobRun<M>;
     const envelopes = runs.map(({ claim }) => claim.envelope);
-    const cause = causeOfJobs(
-      consumer,
-      envelopes,
-      (each) => `${identityOf(consumer.keys.name, each)} ${each.round ?? 0}`,
-    );
-    return withOrigin(cause, fn, () => {
-      for (const { forRetry, claim } of runs) forRetry.round = (claim.envelope.round ?? 0) + 1;
-    });
+    const causes: Partial<Record<RoundName, Cause>> = {};
+    const causeIn = (round: RoundName): Cause =>
+      (causes[round] ??= causeOfJobs(
+        consumer,
+        envelopes,
+        (each) => `${identityOf(consumer.keys.name, each)} ${each[round] ?? 0}`,
+      ));
+    const onUse = (round: RoundName): void => runs.forEach((run) => run.#useRound(round));
+    return withOrigin({ router: consumer.router, causeIn, onUse }, fn);
   }
 
   cancel(): void {
@@ -205,7 +218,12 @@ export class JobRun<Message> {
   }
 
   /** Resolves when the outcome is recorded. Never rejects. */
-  async run(): Promise<void> {
+  run(): Promise<void> {
+    // A handler may return without awaiting its transaction.
+    return keepingScopes(() => this.#run());
+  }
+
+  async #run(): Promise<void> {
     const { consumer, failures } = this.#context;
     const failure = await new Promise<{ error: unknown; isAtFault: boolean } | undefined>((resolve) => {
       const fail = (error: unknown): void => resolve({ error, isAtFault: this.#isAtFault });
@@ -221,8 +239,13 @@ export class JobRun<Message> {
     if (this.#state === 'completed') return;
     this.#state = 'failed';
     const fault = failure.isAtFault ? await this.#faultOf(failure.error) : { kind: 'other' as const };
+    const isRetryLater = isA(failure.error, RetryLater);
+    // A handler that has timed out may still be running.
+    const used = this.#abortedBy === undefined ? this.#usedRounds : allRounds;
+    const rounds = roundsAfter(this.claim.envelope, used, isRetryLater && !this.staysInRound);
+    const fields = { ...(isRetryLater && this.forRetry), ...rounds };
     const record = (): Promise<void> =>
-      failures.record(this.claim, failure.error, fault, this.forRetry).catch((error: unknown) => {
+      failures.record(this.claim, failure.error, fault, fields).catch((error: unknown) => {
         // The record may be waiting for a held key, and other jobs need not wait with it.
         this.leaveSlot();
         throw error;

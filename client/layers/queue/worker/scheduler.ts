@@ -5,9 +5,10 @@ import { Wakeup, type Consumer } from './consumer.ts';
 import { occurrenceAfter } from '../producer/cron.ts';
 import { addMessage, checkPriority } from '../producer/enqueue.ts';
 import { errorText } from '../error-text.ts';
-import { identityOf } from '../rows/origin.ts';
+import { identityOfOccurrence } from '../rows/origin.ts';
 import { isBlockage } from './outage.ts';
-import { nextSerial } from '../rows/rows.ts';
+import { nextSerial, type Seed } from '../rows/rows.ts';
+import { seedIn } from '../rows/settings.ts';
 import { calendarTime, type StoredSchedule } from '../producer/schedules.ts';
 
 const missedAfterMs = 60_000;
@@ -27,6 +28,7 @@ export class Scheduler {
   readonly #wakeup: Wakeup;
   /** The time at which the schedules were last compared with the clock. */
   #checkedAtMs = Infinity;
+  #hasSeed = false;
 
   constructor(consumer: Consumer, isPaused: () => boolean) {
     this.#isPaused = isPaused;
@@ -37,6 +39,7 @@ export class Scheduler {
 
   reset(): void {
     this.#schedules.clear();
+    this.#hasSeed = false;
     this.#checkedAtMs = Infinity;
   }
 
@@ -54,6 +57,9 @@ export class Scheduler {
   async #step(): Promise<void> {
     const { db, keys, clock } = this.#consumer;
     if (this.#schedules.size === 0) return this.#wakeup.wait();
+    // A schedule of an older release has no seed. Every backup from now on should have it, not only those after its next occurrence.
+    if (!this.#hasSeed) await calendarTime(db, keys).then(() => db.transaction((tx) => seedIn(tx, db, keys)));
+    this.#hasSeed = true;
     if (clock.calendarMs < this.#checkedAtMs - missedAfterMs) await this.#rewind(await calendarTime(db, keys));
     this.#checkedAtMs = clock.calendarMs;
     if (this.#earliestMs <= clock.calendarMs) {
@@ -83,7 +89,7 @@ export class Scheduler {
   }
 
   #fireAll(names: readonly string[], nowMs: number): Promise<void> {
-    return this.#update(names, (tx, name, schedule) => this.#fire(tx, name, schedule, nowMs));
+    return this.#update(names, (tx, name, schedule, seed) => this.#fire(tx, name, schedule, seed, nowMs));
   }
 
   async #fireApart(name: string): Promise<void> {
@@ -117,7 +123,7 @@ export class Scheduler {
   }
 
   /** Returns the schedule after the occurrences that it has enqueued. */
-  #fire(tx: Transaction, name: string, schedule: StoredSchedule, nowMs: number): StoredSchedule {
+  #fire(tx: Transaction, name: string, schedule: StoredSchedule, seed: Seed, nowMs: number): StoredSchedule {
     const { db, keys, router } = this.#consumer;
     const { body, missed, priority, overlap, rewoundFrom = -Infinity } = schedule;
     let { nextAt } = schedule;
@@ -137,14 +143,11 @@ export class Scheduler {
           body,
           id,
           scheduledFor: nextAt,
+          origin: identityOfOccurrence(keys.name, id, nextAt, seed),
           ...(priority !== 0 && { priority }),
           ...(overlap !== undefined && { orderBy: `schedule:${name}` }),
         };
-        void addMessage(tx, db, {
-          keys,
-          envelope: { ...envelope, origin: identityOf(keys.name, envelope) },
-          skipsIfBusy: overlap === 'skip',
-        });
+        void addMessage(tx, db, { keys, envelope, skipsIfBusy: overlap === 'skip' });
       }
       nextAt = occurrenceAfter(schedule, isMissed ? nowMs - missedAfterMs : nextAt);
     }
@@ -153,17 +156,18 @@ export class Scheduler {
 
   async #update(
     names: readonly string[],
-    change: (tx: Transaction, name: string, schedule: StoredSchedule) => StoredSchedule,
+    change: (tx: Transaction, name: string, schedule: StoredSchedule, seed: Seed) => StoredSchedule,
   ): Promise<void> {
     const { db, keys } = this.#consumer;
     for (const batch of this.#batchesOf(names.filter((name) => this.#isUsable(name)))) {
       const known = batch.map((name) => this.#schedules.get(name));
       const updated = await db.transaction(async (tx) => {
-        const stored = await tx.getMany<StoredSchedule | undefined>(
-          batch.map((name) => keys.control('schedule', name)),
-        );
+        const [stored, seed] = await Promise.all([
+          tx.getMany<StoredSchedule | undefined>(batch.map((name) => keys.control('schedule', name))),
+          seedIn(tx, db, keys),
+        ]);
         return batch.map((name, i) => {
-          const schedule = stored[i] && change(tx, name, stored[i]);
+          const schedule = stored[i] && change(tx, name, stored[i], seed);
           if (schedule?.nextAt === Infinity) return void tx.delete(keys.control('schedule', name));
           if (schedule !== stored[i]) tx.set(keys.control('schedule', name), schedule);
           return schedule;

@@ -1,0 +1,124 @@
+/** Two different effects never share an idempotency key, and one effect never gets two. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { takeBackup } from '../../../client/backup/take.ts';
+import { open, queue, RetryLater, workflow } from '../../../client/index.ts';
+import { digest } from '../../../client/layers/queue/rows/origin.ts';
+import { QueueKeys } from '../../../client/layers/queue/rows/rows.ts';
+import { MemoryDisk } from '../../sim/memory-folder.ts';
+import { runKeys } from '../../sim/workflows/keys.ts';
+import { inCluster } from '../backup/scene.ts';
+import { quiet, upTo } from '../queues/helpers.ts';
+import { withRun } from './helpers.ts';
+
+const jobs = queue('jobs');
+const paying = (keys: string[]) =>
+  workflow('w', (wf) => wf.step('pay', (step) => void keys.push(step.idempotencyKey)), { keepResultMs: 1_000 });
+const backUp = (raw) => takeBackup(raw, new MemoryDisk().folder('b'));
+
+it('holds over schedules, retries, reused ids, sagas, restores and two databases', async () => {
+  expect(await runKeys(1)).toBeGreaterThan(0);
+});
+
+it('gives a retried job its keys again, although the expired run has not been deleted yet', () =>
+  withRun(async ({ db, start, work }) => {
+    const keys = [];
+    await db.enqueue(jobs, null);
+    const handler = async ({ attempt }) => {
+      await start(paying(keys));
+      const worker = work(paying(keys));
+      await worker.idle().then(() => worker.stop());
+      if (attempt < 3) throw new Error('no answer');
+    };
+    await db.work(jobs, handler, { ...quiet, backoffMs: 1_200, backoffMaxMs: 1_200 }).idle();
+    expect(keys).toEqual([keys[0], keys[0], keys[0]]);
+  }));
+
+it.each(['job', 'step'])('begins a round with RetryLater after a failed attempt of a %s has started a run', (kind) =>
+  withRun(async ({ db, start, work, until }) => {
+    const keys = [];
+    let calls = 0;
+    const poll = async () => {
+      if (++calls === 2) throw new RetryLater({ delayMs: 1_500 });
+      await start(paying(keys));
+      if (calls === 1) throw new Error('no answer');
+    };
+    work(paying(keys));
+    db.work(jobs, poll, { ...quiet, backoffMs: 10 });
+    work(workflow('poller', (wf) => wf.step('poll', poll)));
+    await (kind === 'job' ? db.enqueue(jobs, null) : start('poller'));
+    await until(() => keys.length === 2);
+    expect(keys[1]).not.toBe(keys[0]);
+  }),
+);
+
+it('keeps the keys of a run that a step starts, however often the step was deferred before', async () => {
+  const keys = [];
+  const finish = async (db, deferrals: number) => {
+    const start = () => {
+      if (deferrals-- > 0) throw new RetryLater({ delayMs: 10 });
+      return db.transaction((tx) => tx.startWorkflow('w', null, { id: 'r' }));
+    };
+    await db.runWorkflow(workflow('parent', (wf) => wf.step('start', start))).idle();
+    await db.runWorkflow(paying(keys)).idle();
+  };
+  const backup = await inCluster(async ({ db, raw }) => {
+    await db.transaction((tx) => tx.startWorkflow('parent', null));
+    return backUp(raw).then((taken) => finish(db, 2).then(() => taken));
+  });
+  await inCluster(({ db, raw }) => restoreCluster(raw, backup, {}).then(() => finish(db, 0)), { seed: 2 });
+  expect(keys).toEqual([expect.any(String), keys[0]]);
+});
+
+it('repeats the overdue occurrences of a restored schedule of 0.5.0 with its keys, and no others', async () => {
+  const occurrences = async ({ db, sleep }) => {
+    const hasOldKey = [];
+    db.work(jobs, (job) => void hasOldKey.push(job.idempotencyKey === digest('jobs', job.id)));
+    await sleep(1_200);
+    return hasOldKey;
+  };
+  const backup = await inCluster(async (scene) => {
+    await scene.db.schedule(jobs, 'tick', { cron: '* * * * * *', message: null, missed: 'all' });
+    await scene.db.delete(new QueueKeys(jobs).control('settings'));
+    const taken = await backUp(scene.raw);
+    await scene.sleep(1_200);
+    expect(new Set(await occurrences(scene))).toEqual(new Set([false]));
+    return taken;
+  });
+  await inCluster(async (scene) => {
+    await restoreCluster(scene.raw, backup, {});
+    await scene.sleep(1_200);
+    const hasOldKey = await occurrences(scene);
+    expect([hasOldKey[0], hasOldKey.at(-1)]).toEqual([true, false]);
+  });
+});
+
+it('tells apart the runs that one handler starts with one id in two other databases', async () => {
+  const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-keys-'));
+  const all = await Promise.all(upTo(3).map((i) => open(path.join(directory, `${i}`), { timeoutMs: 60_000 })));
+  onTestFinished(() => Promise.all(all.map((db) => db.close())).then(() => rmSync(directory, { recursive: true })));
+  const keys = [];
+  const finish = (worker) => worker.idle().then(() => worker.stop());
+  const start = (db) => db.transaction((tx) => tx.startWorkflow('w', null, { id: 'r' }));
+  await all[0].enqueue(jobs, null);
+  await finish(all[0].work(jobs, () => Promise.all(all.map(start))));
+  await Promise.all(all.map((db) => finish(db.runWorkflow(paying(keys)))));
+  expect(new Set(keys).size).toBe(3);
+});
+
+it('generates run ids that sort by the time of the job, also through a further job', () =>
+  withRun(async ({ db, sleep }) => {
+    const ids = [];
+    for (const i of upTo(9)) {
+      if (i % 3 === 0) ids[i] = await db.transaction((tx) => tx.startWorkflow('w', null));
+      else await db.enqueue(jobs, { i, isDirect: i % 3 === 1 });
+      await sleep(2);
+    }
+    const next = (tx, { i, isDirect }) =>
+      isDirect ? (ids[i] = tx.startWorkflow('w', null)) : tx.enqueue(jobs, { i, isDirect: true });
+    await db.work(jobs, (job) => job.done((tx) => next(tx, job.message))).idle();
+    expect([new Set(ids).size, ids.toSorted()]).toEqual([9, ids]);
+  }));

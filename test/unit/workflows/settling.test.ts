@@ -1,0 +1,92 @@
+/** A run that compensates has undone each step that may have taken effect, or names it. */
+import { describe, expect, it } from 'vitest';
+import { PermanentError, RetryLater, workflow } from '../../../client/index.ts';
+import { compensated, completed, dayMs, raise, withRun } from './helpers.ts';
+
+const lost = raise(new Error('no answer'));
+const failLater = (wf) => wf.sleep('book', 20).then(raise(new PermanentError('full')));
+const owing = (error: string, ...possibleUndos: string[]) => ({ ...compensated(error), possibleUndos });
+
+describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellation) => {
+  it('repeats a step whose answers were lost when a sibling failed, and undoes it', () =>
+    withRun(async ({ launch, result }) => {
+      const calls = [];
+      const charge = ({ attempt }) => (attempt < 4 ? lost() : 'receipt');
+      const pay = (wf) =>
+        wf
+          .step('charge', charge, { undo: (_step, receipt) => calls.push(receipt) })
+          .then(() => wf.step('next', () => calls.push('next')));
+      await launch(workflow('w', (wf) => Promise.all([pay(wf), failLater(wf)]), { cancellation }));
+      expect([await result(), calls]).toEqual([compensated('full'), ['receipt']]);
+    }));
+
+  it('names the steps that it cannot settle', () =>
+    withRun(async ({ launch, result }) => {
+      const undo = raise(new Error('an undo without a result'));
+      const steps = {
+        exhausted: [lost, { undo, maxAttempts: 3 }],
+        endless: [lost, { undo, maxAttempts: Infinity }],
+        buggy: [raise(new TypeError('typo')), { undo }],
+        polling: [raise(new RetryLater({ delayMs: 30 })), { undo }],
+        tomorrow: [raise(new RetryLater({ delayMs: dayMs })), { undo }],
+        'refused later': [({ attempt }) => (attempt === 1 ? lost() : raise(new PermanentError('no'))()), { undo }],
+        refused: [raise(new PermanentError('no')), { undo }],
+        'without an undo': [lost, {}],
+        'always undone': [lost, { undo() {}, undoOnFailure: true }],
+      };
+      const all = (wf) => Object.entries(steps).map(([name, each]) => wf.step(name, ...each).catch(() => {}));
+      await launch(workflow('w', (wf) => Promise.all([...all(wf), failLater(wf)]), { cancellation }));
+      expect((await result()).possibleUndos.toSorted()).toEqual(Object.keys(steps).slice(0, 6).sort());
+    }));
+
+  it('ends the retries of a cancelled run, and names the step also in its parent', () =>
+    withRun(async ({ db, launch, work, until, cancel, result }) => {
+      let calls = 0;
+      const charge = (wf) => wf.step('charge', () => (calls++, lost()), { undo() {} });
+      work(workflow('child', charge, { cancellation }), { backoffMs: 30_000 });
+      await launch(workflow('w', (wf) => wf.call('pay', 'child', null, { id: 'c' }), { cancellation }));
+      await until(() => calls === 1);
+      await cancel();
+      expect([await result(), calls]).toEqual([owing('The run was cancelled.', 'pay'), 1]);
+      expect(await db.workflows.get('child', 'c')).toMatchObject({ possibleUndos: ['charge'] });
+    }));
+
+  it('lets the losers of a race clean up with stopBranches, and still completes', () =>
+    withRun(async ({ launch, result, sleep }) => {
+      const calls = [];
+      const race = (wf) => {
+        const branch = (name: string, work: Promise<unknown>) =>
+          work
+            .then(() => wf.step(`after ${name}`, () => calls.push('too late')))
+            .finally(() =>
+              wf.cleanup(() =>
+                wf.sleep(`drain ${name}`, 50).then(() => wf.step(`close ${name}`, () => calls.push(name))),
+              ),
+            );
+        const slow = wf.step('slow', () => sleep(300));
+        return Promise.race([branch('a', wf.receive('never')), branch('b', slow), wf.sleep('limit', 50).then(() => 7)]);
+      };
+      await launch(workflow('w', race, { cancellation, stopBranches: true }));
+      expect([await result(), calls]).toEqual([completed(7), ['a', 'b']]);
+    }));
+});
+
+it('names a step without an outcome when the run is terminated later', () =>
+  withRun(async ({ db, launch, reaches }) => {
+    const charge = (wf) => wf.step('charge', lost, { undo() {}, maxAttempts: 1 }).catch(() => wf.receive('never'));
+    await launch(workflow('w', charge));
+    await reaches('waiting');
+    expect(await db.workflows.terminate('w', 'r')).toMatchObject({ owedUndos: [], possibleUndos: ['charge'] });
+  }));
+
+it.each([
+  [1_000, 2],
+  [dayMs, 1],
+])('is idle after a RetryLater of %i ms and %i calls', (delayMs, expected) =>
+  withRun(async ({ launch }) => {
+    let calls = 0;
+    const poll = () => (++calls === 1 ? Promise.reject(new RetryLater({ delayMs })) : undefined);
+    await (await launch(workflow('w', (wf) => wf.step('poll', poll)))).idle({ timeoutMs: 10_000 });
+    expect(calls).toBe(expected);
+  }),
+);
