@@ -4,32 +4,41 @@ import { messageOf } from '../../wire/message-of.ts';
 import type { S3Credentials, S3Options } from '../api-types.ts';
 import { TargetFault } from '../fault.ts';
 import { variable } from './address.ts';
+import { proxyingHandler } from './sts-proxy.ts';
 
 const providerPackage = '@aws-sdk/credential-provider-node';
 const variablesNeeded = 'S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
+/** The providers give the metadata service a second, and report its silence as they report a machine without a role. */
+const firstAttemptsMax = 3;
 
 /** After the store has refused the credentials, `forceRefresh` bypasses the provider's cache. */
 export type CredentialSource = (options: { forceRefresh: boolean }) => Promise<S3Credentials>;
 
-export function credentialSourceOf({ credentials }: S3Options, region: string): CredentialSource {
+export function credentialSourceOf({ credentials, proxy }: S3Options, region: string): CredentialSource {
   if (credentials !== undefined) {
     const problem = 's3.credentials must give accessKeyId and secretAccessKey';
     return async () => checked({ ...(typeof credentials === 'function' ? await credentials() : credentials) }, problem);
   }
+  /** Kept once it has worked. After a timeout, a provider may stop using the metadata service's tokens. */
   let provider: CredentialSource | undefined;
-  let hasProvided = false;
   return async (options) => {
     const [accessKeyId, secretAccessKey] = [variable('AWS_ACCESS_KEY_ID'), variable('AWS_SECRET_ACCESS_KEY')];
     // Half a pair is a mistake, and must not silently become the machine's role.
     if ((accessKeyId ?? secretAccessKey) !== undefined)
       return checked({ accessKeyId, secretAccessKey, sessionToken: variable('AWS_SESSION_TOKEN') }, variablesNeeded);
-    const provided = await (provider ??= loadProvider(region))(options).catch((error: unknown) => {
-      const cause = `AWS's credential providers report: ${messageOf(error)}`;
-      // A role that has worked before is retried like a failed connection.
-      throw hasProvided ? new Error(cause) : new TargetFault('denied', `${variablesNeeded}, or a role. ${cause}`);
-    });
-    hasProvided = true;
-    return provided;
+    for (let attempt = 1; ; attempt++) {
+      const current = provider ?? loadProvider(region, proxy);
+      try {
+        const provided = await current(options);
+        provider = current;
+        return provided;
+      } catch (error) {
+        const cause = `AWS's credential providers report: ${messageOf(error)}`;
+        // A role that has worked before is retried like a failed connection.
+        if (provider !== undefined) throw new Error(cause, { cause: error });
+        if (attempt === firstAttemptsMax) throw new TargetFault('denied', `${variablesNeeded}, or a role. ${cause}`);
+      }
+    }
   };
 }
 
@@ -40,7 +49,7 @@ function checked(found: Partial<Record<keyof S3Credentials, unknown>>, problem: 
 }
 
 /** The package is optional, so bundlers must not follow it. */
-function loadProvider(region: string): CredentialSource {
+function loadProvider(region: string, proxy: S3Options['proxy']): CredentialSource {
   for (const load of requirersOfApplication()) {
     try {
       load.resolve(providerPackage);
@@ -48,7 +57,7 @@ function loadProvider(region: string): CredentialSource {
       continue;
     }
     const { defaultProvider } = load(providerPackage) as { defaultProvider: (init: object) => CredentialSource };
-    return defaultProvider({ clientConfig: { region } });
+    return defaultProvider({ clientConfig: { region, ...proxyingHandler(proxy) } });
   }
   throw new TargetFault(
     'denied',

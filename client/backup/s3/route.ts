@@ -100,6 +100,13 @@ export class Route {
 
 /** The library gives `host:3128` the scheme of the store's URL, whereas curl and the AWS tools take it as plain HTTP. */
 function proxyFromEnvironment(url: string): string {
-  const proxy = getProxyForUrl(url);
+  const proxy = isInExemptDomain(new URL(url)) ? '' : getProxyForUrl(url);
   return Object.values(process.env).includes(proxy) ? proxy : proxy.replace(/^https:/, 'http:');
+}
+
+/** For curl and the AWS tools, `NO_PROXY=example.com` covers its subdomains. The library wants a leading dot for that. */
+function isInExemptDomain({ hostname, port, protocol }: URL): boolean {
+  const address = `${hostname}:${port || (protocol === 'https:' ? 443 : 80)}`;
+  const domains = (process.env['no_proxy'] || process.env['NO_PROXY'] || '').toLowerCase().split(/[,\s]+/);
+  return domains.some((domain) => domain !== '' && [hostname, address].some((name) => name.endsWith(`.${domain}`)));
 }

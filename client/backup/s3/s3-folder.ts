@@ -2,6 +2,7 @@
 import { posix } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { isRowFile } from '../backup.ts';
+import { TargetFault } from '../fault.ts';
 import { inParallel, type ByteRange, type Folder } from '../folder.ts';
 import { draftName } from '../manifest.ts';
 import { prefixOf } from './address.ts';
@@ -16,6 +17,8 @@ interface Context extends Pick<Request, 'signal' | 'fence'> {
   readonly occupancy?: Map<string, boolean>;
   readonly downloads?: DownloadCache;
 }
+
+const deniesAbsentKeys = new WeakSet<Bucket>();
 
 export class S3Folder implements Folder {
   readonly path: string;
@@ -78,7 +81,29 @@ export class S3Folder implements Folder {
     return downloads.read(`${this.#prefix}${name} ${part?.offset} ${part?.length}`, () => this.#download(name, part));
   }
 
+  /** Some stores, such as older releases of Ceph, deny access to an absent key. A listing tells the two apart. */
   async #download(name: string, part: ByteRange | undefined): Promise<Buffer | null> {
+    const { bucket } = this.#context;
+    // A denial is retried, which takes much longer than a listing.
+    if (deniesAbsentKeys.has(bucket) && part === undefined && (await this.#isAbsent(name))) return null;
+    try {
+      return await this.#get(name, part);
+    } catch (error) {
+      const isDenial = error instanceof TargetFault && error.ending === 'denied';
+      if (!isDenial || !(await this.#isAbsent(name).catch(() => false))) throw error;
+      deniesAbsentKeys.add(bucket);
+      return null;
+    }
+  }
+
+  async #isAbsent(name: string): Promise<boolean> {
+    const { bucket, signal } = this.#context;
+    // A listing leaves out the key that equals its prefix.
+    const listed = await bucket.list(this.#prefix + name.slice(0, -1), signal);
+    return !listed.some((each) => each.name === name.slice(-1));
+  }
+
+  async #get(name: string, part: ByteRange | undefined): Promise<Buffer | null> {
     const { bucket, signal } = this.#context;
     const range = part && `bytes=${part.offset}-${part.offset + Math.max(0, part.length - 1)}`;
     const { status, body } = await bucket.send('GET', this.#prefix + name, { signal, ...(range && { range }) });

@@ -1,4 +1,4 @@
-/** What incremental backups and verifications download. */
+/** What incremental backups, verifications and restores download. */
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import path from 'node:path';
@@ -33,6 +33,17 @@ async function seriesWith(encryption?) {
   await backUp();
   return { store, db, cache, notes, options, downloaded, backUp, expectRestorable };
 }
+
+it.each([
+  ['once', 1, () => {}],
+  ['twice without a temporary directory', 2, () => vi.stubEnv('TMPDIR', newPath())],
+])('a restore downloads the rows %s', async (_name, times, prepare) => {
+  const { store, downloaded, expectRestorable } = await seriesWith({ key: { value: randomBytes(32).toString('hex') } });
+  const stored = [...store.objects].reduce((sum, [key, { length }]) => sum + (key.endsWith('.blocks') ? length : 0), 0);
+  prepare();
+  await expectRestorable();
+  expect(Math.floor(downloaded() / stored)).toBe(times);
+});
 
 it.each([undefined, { key: { value: randomBytes(32).toString('hex') } }])(
   'an increment downloads no rows, and a verification each once (%#)',

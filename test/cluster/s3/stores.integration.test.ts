@@ -6,6 +6,7 @@ import https from 'node:https';
 import net from 'node:net';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { Route } from '../../../client/backup/s3/route.ts';
 import { listBackups, verifyBackups } from '../../../client/index.ts';
 import { newPath, opened } from '../../unit/embedded/helpers.ts';
 import { listening, startMockStore } from './mock-store.ts';
@@ -43,27 +44,102 @@ const roles = {
   },
 };
 
-it.each(Object.entries(roles))('a command uses the role of %s', async (_name, { answer, variables }) => {
+/** `serve` answers for the role. The metadata service is switched off unless `variables` name a mock of it. */
+async function commandWithRole(serve, variables) {
   const [store, directory, file] = [await startMockStore(), newPath(), newPath()];
   await (await opened(directory)).set('key', 1);
   writeFileSync(file, 'token');
   store.refuses = ({ headers }) => !headers.authorization.includes('=ROLE/') && 'AccessDenied';
-  const url = await listening(http.createServer((_request, response) => response.end(answer)));
+  const url = await listening(http.createServer(serve));
   const env = {
-    ...variables(url, file),
     HOME: newPath(),
     AWS_EC2_METADATA_DISABLED: 'true',
     AWS_ENDPOINT_URL: store.s3.endpoint,
+    ...variables(url, file),
   };
-  const backUp = (cwd) =>
+  const backUp = (cwd = inRepository('.ci/libraries')) =>
     promisify(execFile)(
       process.execPath,
       [inRepository('dist/client/cli/main.js'), 'backup', target, '--data', directory],
       { cwd, env },
     );
+  return { backUp, directory, hasBackup: () => store.objects.has('shop/manifest.json') };
+}
+
+it('a command uses the role of ECS, and names the package that it needs for that', async () => {
+  const { answer, variables } = roles.ECS;
+  const { backUp, directory, hasBackup } = await commandWithRole(
+    (_request, response) => response.end(answer),
+    variables,
+  );
   await expect(backUp(directory)).rejects.toThrow('npm install @aws-sdk/credential-provider-node');
-  await backUp(inRepository('.ci/libraries'));
-  expect(store.objects.has('shop/manifest.json')).toBe(true);
+  await backUp();
+  expect(hasBackup()).toBe(true);
+});
+
+it.each([
+  ['through the proxy', 200, ['proxy']],
+  ['directly if the proxy refuses', 403, ['proxy', 'sts']],
+  ['directly without a proxy', undefined, ['sts']],
+])('a command asks STS for the role of EKS %s', async (_name, status, route) => {
+  const [{ answer, variables }, asked] = [roles.EKS, []];
+  const serve = (name, code) => (_request, response) => {
+    asked.push(name);
+    response.writeHead(code).end(code === 200 ? answer : '');
+  };
+  const proxy = status && (await listening(http.createServer(serve('proxy', status))));
+  const { backUp, hasBackup } = await commandWithRole(serve('sts', 200), (url, file) => ({
+    // Only STS has this name, so the store is exempt.
+    ...variables(url.replace('127.0.0.1', 'localhost'), file),
+    ...(proxy && { HTTP_PROXY: proxy, NO_PROXY: '127.0.0.1' }),
+  }));
+  await backUp();
+  expect([hasBackup(), asked]).toEqual([true, route]);
+});
+
+it('a command outlasts a metadata service that is silent at first', async () => {
+  let silences = 2;
+  const serve = ({ url, headers }, response) => {
+    if (silences-- > 0) return;
+    if (url.endsWith('/api/token')) return response.end('token');
+    if (headers['x-aws-ec2-metadata-token'] === undefined) return response.writeHead(401).end();
+    response.end(url.endsWith('/') ? 'backup' : roles.ECS.answer);
+  };
+  const { backUp, hasBackup } = await commandWithRole(serve, (url) => ({
+    AWS_EC2_METADATA_DISABLED: 'false',
+    AWS_EC2_METADATA_SERVICE_ENDPOINT: url,
+  }));
+  await backUp();
+  expect(hasBackup()).toBe(true);
+});
+
+it.each([
+  ['example.com', true],
+  ['other.org, Example.COM:443', true],
+  ['.example.com', true],
+  ['ample.com', false],
+  ['example.com:9000', false],
+])('NO_PROXY=%s exempts s3.example.com: %s', (value, isExempt) => {
+  vi.stubEnv('HTTPS_PROXY', 'http://127.0.0.1:3128');
+  vi.stubEnv('NO_PROXY', value);
+  // This only plans the routes.
+  expect(Route.allTo('https://s3.example.com/bucket', {})).toHaveLength(isExempt ? 1 : 2);
+});
+
+it('works with a store that denies access to absent keys, and still reports a real denial', async () => {
+  const store = await startMockStore();
+  const backup = { target, s3: store.s3, onError() {} };
+  let denied = /^$/;
+  store.refuses = ({ method, key }) =>
+    method === 'GET' && key !== '' && (!store.objects.has(key) || denied.test(key)) && 'AccessDenied';
+  for (const starts of [1, 2]) {
+    const db = await opened(':memory:', { backup });
+    await db.add('starts', 1);
+    expect(await db.get('starts')).toBe(starts);
+    await db.close();
+  }
+  denied = /manifest/;
+  await expect(listBackups(target, { s3: store.s3 })).rejects.toMatchObject({ details: { reason: 'denied' } });
 });
 
 it('every upload asks for server-side encryption, and an archived object is named as such', async () => {
