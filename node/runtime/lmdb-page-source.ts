@@ -2,7 +2,7 @@
 import { clock, runLater, startTimer } from '../../client/wire/real-clock.ts';
 import { beginPoolWork } from './ending.ts';
 import type { PageSource } from './page-cache.ts';
-import { PageFaults } from './page-faults.ts';
+import { areFaultsCounted, PageFaults, TimedFaults } from './page-faults.ts';
 
 export interface Prefetching extends Pick<PageSource, 'keysAhead'> {
   prefetch(keys: readonly Buffer[], done: () => void): void;
@@ -36,7 +36,8 @@ export function betweenPrefetches(action: () => void): void {
 
 /** `current` returns the table in use, which a compaction replaces. */
 export function lmdbPageSource(current: () => Prefetching): PageSource {
-  const faults = new PageFaults();
+  const timed = areFaultsCounted() ? undefined : new TimedFaults();
+  const faults = timed ?? new PageFaults();
   return {
     jobsMax,
     residentMs: 2_000,
@@ -44,6 +45,7 @@ export function lmdbPageSource(current: () => Prefetching): PageSource {
     nowMs: clock.monotonicMs,
     nextTurn: (action) => void startTimer(action, 1),
     takeFaults: () => faults.takeOwn(),
+    timeReads: timed?.time,
     keysAhead: (place, bytes) => current().keysAhead(place, bytes),
     load(keys, done) {
       queued.push(() => {

@@ -21,6 +21,8 @@ export interface PageSource extends KeyLoader {
   readonly cautionMs: number;
   /** The page faults of the event loop since the last call. */
   takeFaults(): number;
+  /** Called at the start and the end of an attempt, for a system on which only their duration reveals faults. */
+  timeReads?: ((isOn: boolean) => void) | undefined;
   /** The keys whose lookups load about so many bytes ahead of a cursor. */
   keysAhead(place: CursorPlace, bytes: number): Buffer[];
   /** Runs the action after the event loop has run its timers. */
@@ -135,6 +137,7 @@ export class PageCache {
       miss: null,
     };
     this.#attempt = attempt;
+    if (outer === null) this.#source.timeReads?.(true);
     try {
       const result = read();
       this.#hasSucceeded ||= outer === null && attempt.miss === null && this.#reads > attempt.readsBefore;
@@ -144,6 +147,7 @@ export class PageCache {
       return attempt.miss;
     } finally {
       this.#attempt = outer;
+      if (outer === null) this.#source.timeReads?.(false);
     }
   }
 

@@ -57,3 +57,37 @@ export class PageFaults {
     return faults;
   }
 }
+
+/** Every process has minor faults from its start on, so a system that reports none, such as gVisor, counts no faults. */
+export const areFaultsCounted = (): boolean =>
+  process.platform !== 'linux' || process.resourceUsage().minorPageFault > 0;
+
+/** A few reads from memory take far less. A pause of the collector may take as long, and costs one needless load. */
+const slowReadsMs = 0.5;
+
+/** Takes slow reads for faults, where the system does not count them. */
+export class TimedFaults {
+  readonly #nowMs: () => number;
+  /** Undefined between attempts, when the time passes in other work. */
+  #sinceMs: number | undefined;
+
+  constructor(nowMs: () => number = clock.monotonicMs) {
+    this.#nowMs = nowMs;
+  }
+
+  readonly time = (isOn: boolean): void => {
+    this.#sinceMs = isOn ? this.#nowMs() : undefined;
+  };
+
+  takeOwn(): number {
+    if (this.#sinceMs === undefined) return 0;
+    const sinceMs = this.#sinceMs;
+    this.#sinceMs = this.#nowMs();
+    return Number(this.#sinceMs - sinceMs >= slowReadsMs);
+  }
+
+  /** The time of a load is mostly its wait for a thread and for the event loop. */
+  takeOthers(): number {
+    return 0;
+  }
+}

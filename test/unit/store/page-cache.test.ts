@@ -1,6 +1,7 @@
 /** Which readers wait for the disk, and for how long. */
 import { expect, it } from 'vitest';
 import { byKey, Miss, PageCache } from '../../../node/runtime/page-cache.ts';
+import { TimedFaults } from '../../../node/runtime/page-faults.ts';
 
 const pageBytes = 4_096;
 const keyOf = (page: number): Buffer => Buffer.from(String(page));
@@ -124,4 +125,24 @@ it('finishes a read whose rows displace each other from a cache of one', () => {
     }
   };
   expect(finishes(100, read, byKey)).toBe(true);
+});
+
+it.each([
+  ['interrupts slow reads', 1, true],
+  ['does not take the time between fast reads for faults', 0.002, false],
+])('where the system counts no faults, it %s', (_name, readMs, isInterrupted) => {
+  let [nowMs, reads] = [0, 0];
+  const faults = new TimedFaults(() => nowMs);
+  const source = { nowMs: () => nowMs, nextTurn() {}, takeFaults: () => faults.takeOwn(), timeReads: faults.time };
+  const pages = new PageCache({ ...source, residentMs: 2_000, cautionMs: 100 });
+  const read = () => {
+    for (const page of numbers(200, reads)) {
+      pages.beforeSeek(keyOf(page));
+      [nowMs, reads] = [nowMs + readMs, reads + 1];
+      pages.afterRead(0);
+    }
+  };
+  for (let round = 0; round < 3; round++, nowMs += 50)
+    expect(pages.attempt(read, byKey) instanceof Miss).toBe(isInterrupted);
+  expect(reads < 64).toBe(isInterrupted);
 });
