@@ -1,4 +1,5 @@
 /** Whether a database may add to a series. Only recorded facts decide that (docs/how-backups-work.md). */
+import { isLedgerKey, prefixesKey } from '../../formats/ledger/rows.ts';
 import { accessKey } from '../../wire/auth/access-record.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { dueMsOf } from '../../wire/values/expiry.ts';
@@ -7,7 +8,7 @@ import type { RawCluster } from '../cluster.ts';
 import { BackupFault, unlessDamaged } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import { draftName, manifestName } from '../manifest.ts';
-import type { Pair } from '../rows.ts';
+import { isSameValue, type Pair, type Row } from '../rows.ts';
 import { Catalog, type Branch, type Tail } from './catalog.ts';
 import { streamName } from './files.ts';
 import { segmentsOf } from './plan.ts';
@@ -119,22 +120,26 @@ async function forkFrom({ catalog, records }: Standing, { id, isRun }: Branch): 
 }
 
 /**
- * Whether the run has at most deleted keys that this database does not have either. A node deletes expired keys by
- * itself, so even a machine whose application wrote nothing may have such changes.
+ * Whether the run has only changes that a node makes without an application, and that this database makes too: it
+ * deletes expired keys, and seals the ledger. Any other deletion passes if this database lacks the key as well.
  */
 async function changesNothing(cluster: RawCluster, branch: Branch, tail: Tail): Promise<boolean> {
   if (tail.changed === 0) return true;
   const nowMs = cluster.wallMsAt((await cluster.origin()).at);
-  const isLive = ([, row]: Pair): boolean => row !== undefined && (dueMsOf(row.value, row.version) ?? Infinity) > nowMs;
+  const agrees = ([changed, own]: Pair): boolean =>
+    changed?.value == null
+      ? own === undefined || (dueMsOf(own.value, own.version) ?? Infinity) <= nowMs
+      : changed.key === prefixesKey && own !== undefined && isSameValue(changed, own);
+  const matters = ({ key, version }: Row): boolean =>
+    key === accessKey ? version > branch.begin.instant : key === prefixesKey || !isLedgerKey(key);
   const to = { branch: branch.id, at: tail.changed, changed: tail.changed };
   const check = async (): Promise<boolean> => {
     for await (const segment of segmentsOf({ branch, from: branch.begin.instant, to })) {
       const content = await branch.files.read(segment);
       if (content instanceof BackupFault) return false;
-      const rows = content.rows.filter(({ key, version }) => key !== accessKey || version > branch.begin.instant);
-      if (rows.some(({ value }) => value !== null)) return false;
-      for await (const pairs of cluster.lookUp([rows.toSorted((a, b) => (a.key < b.key ? -1 : 1))]))
-        if (pairs.some(isLive)) return false;
+      const rows = content.rows.filter(matters).sort((a, b) => (a.key < b.key ? -1 : 1));
+      if (rows.some(({ key, value }) => value !== null && key !== prefixesKey)) return false;
+      for await (const pairs of cluster.lookUp([rows])) if (!pairs.every(agrees)) return false;
     }
     return true;
   };
