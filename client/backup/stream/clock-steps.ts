@@ -18,6 +18,8 @@ export interface Reading extends Point {
   readonly branch: Branch;
   /** The branch has no state before it. */
   readonly isBegin: boolean;
+  /** The time since the reading before it, by their versions. The clock may have jumped ahead by as much. */
+  readonly spanMs: number;
   /** When the store received it, by the store's clock. Undefined on a disk, which has no clock of its own. */
   readonly storedMs: () => Promise<number | undefined>;
 }
@@ -52,15 +54,17 @@ export class Readings {
     const { series } = this.#catalog;
     const { begin, files, isRun } = branch;
     const tail = await this.#catalog.tail(branch);
-    const reading = (point: Point, storedMs: Reading['storedMs']): Reading => {
+    const reading = (point: Point, from: Version, storedMs: Reading['storedMs']): Reading => {
       after = point.instant;
-      return { ...point, branch, isBegin: point === begin, storedMs };
+      return { ...point, branch, isBegin: point === begin, spanMs: (point.instant - from) / ticksPerMs, storedMs };
     };
     const startedMs = isRun && series.isRemote === true ? startedMsOf(branch) : undefined;
-    if (begin.instant > after) yield reading(begin, () => Promise.resolve(startedMs));
+    if (begin.instant > after) yield reading(begin, begin.instant, () => Promise.resolve(startedMs));
     for await (const segment of files.after(after))
-      yield reading(endOf(segment), async () => (await this.#uploadsIn(segment.chunk))?.get(nameOf(segment)));
-    if (tail.end.instant > after) yield reading(tail.end, () => this.#heartbeatMs(branch));
+      yield reading(endOf(segment), segment.from, async () =>
+        (await this.#uploadsIn(segment.chunk))?.get(nameOf(segment)),
+      );
+    if (tail.end.instant > after) yield reading(tail.end, tail.stored, () => this.#heartbeatMs(branch));
   }
 
   async #heartbeatMs({ files }: Branch): Promise<number | undefined> {
@@ -82,9 +86,13 @@ const skewOf = async (reading: Reading): Promise<number> => timeOf(reading) - ((
 
 /**
  * Null if there is no step between two consecutive readings, or if the clock was right before it. `asksStore`: also
- * looks for a step that only the store's clock reveals.
+ * looks for a step that only the store's clock reveals. `jumpMs`: how far the clock may have jumped ahead before.
  */
-export async function stepBetween(earlier: Reading, later: Reading, asksStore: boolean): Promise<Step | null> {
+export async function stepBetween(
+  earlier: Reading,
+  later: Reading,
+  { asksStore, jumpMs }: { asksStore: boolean; jumpMs: number },
+): Promise<Step | null> {
   const elapsedMs = (later.instant - earlier.instant) / ticksPerMs / leadingRate;
   const hasGainedLead =
     earlier.branch.line === later.branch.line &&
@@ -104,7 +112,10 @@ export async function stepBetween(earlier: Reading, later: Reading, asksStore: b
     return after <= toleranceMs && before - after > toleranceMs ? { fromMs: storedMs, isCorrection: false } : null;
   }
   const wasRight = Math.abs(before) <= toleranceMs && stepMs > 3 * toleranceMs;
-  return isVisible && !wasRight ? { fromMs, isCorrection: false } : null;
+  if (!isVisible || wasRight) return null;
+  // The step is larger than it looks by the time for which the node was down.
+  const sizeMs = earlier.branch === later.branch ? stepMs : Math.max(stepMs, jumpMs);
+  return { fromMs: timeOf(earlier) - sizeMs, isCorrection: false };
 }
 
 /**

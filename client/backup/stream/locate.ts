@@ -98,6 +98,8 @@ async function afterClockSteps(
   const rivals: Located[] = [];
   let [answer, isPassed, asksStore] = [first, true, true];
   let last: Reading | undefined;
+  /** Of the reading in which the time was passed. */
+  let jumpMs: number | undefined;
   const endOf = async (branch: Branch, next?: Branch): Promise<Located | null> => {
     const tail = await catalog.tail(branch);
     const isAnswer = msAfter(tail.end, at) >= 0 && standsFor(branch, tail, at, next);
@@ -113,10 +115,10 @@ async function afterClockSteps(
     for await (const reading of readings.of(branch, reached)) {
       if (isPassed && last !== undefined && msAfter(last, at) <= 0) {
         asksStore &&= ((await last.storedMs()) ?? Infinity) < at.getTime();
-        const step = await stepBetween(last, reading, asksStore);
+        const step = await stepBetween(last, reading, { asksStore, jumpMs: jumpMs ?? 0 });
         if (step !== null && step.fromMs < at.getTime()) {
           if (answer !== null && msAfter(answer.point, at) === 0 && !step.isCorrection) rivals.push(answer);
-          [answer, isPassed] = [null, false];
+          [answer, isPassed, jumpMs] = [null, false, undefined];
         }
       }
       const point = isPassed
@@ -128,6 +130,7 @@ async function afterClockSteps(
           ? await endOf((last as Reading).branch, branch)
           : { point, cut: cutOf(branch, tail, point.instant) };
       }
+      jumpMs = isPassed ? (jumpMs ?? reading.spanMs) : undefined;
       [last, reached] = [reading, reading.instant];
     }
   }
