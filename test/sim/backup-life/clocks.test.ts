@@ -1,0 +1,146 @@
+/** Restores by time after a clock was set back. The store's clock is always right. */
+import { beforeAll, expect, it } from 'vitest';
+import { pickMoment } from '../../../client/backup/stream/pick.ts';
+import { entriesIn } from '../../unit/backup/scene.ts';
+import { Machine, newSite, useVirtualTime } from './machine.ts';
+
+beforeAll(useVirtualTime);
+
+const options = { format: 1, everyMs: 3_600_000 };
+
+async function story() {
+  const site = newSite(1);
+  const { world, store, settle } = site;
+  let [machine, value] = [await new Machine(site, 'm0').boot(3_600_000), 0];
+  const moments = [];
+  const steps = {
+    write: () => settle(machine.db.set('a', ++value)).then(() => world.runFor(3_000)),
+    /** A time for which the right answer is known. */
+    mark: () => (moments.push({ at: new Date(store.nowMs), value }), world.runFor(3_000)),
+    wait: (ms) => world.runFor(+ms),
+    jump: (ms) => machine.host.clock.jump(+ms),
+    stop: () => machine.close(),
+    boot: () => machine.boot(3_600_000),
+    open: () => settle(machine.open(options)),
+    backup: () => settle(machine.continuous.stream.backUp()),
+    replace: async (ms) => {
+      machine = new Machine(site, 'm1');
+      machine.host.clock.jump(+ms);
+      await machine.boot(3_600_000);
+    },
+  };
+  const valueAt = (series, at, run?) =>
+    settle(pickMoment(series, at, { run }).then(async (found) => (await entriesIn(found.rows()))[0].value));
+  /** For each mark, whether a restore is right or refused. A copy on a disk has none of the store's times. */
+  const outcomes = async (series) => {
+    const found = [];
+    for (const { at, value } of moments) {
+      const restored = await valueAt(series, at).catch((error) => (error.kind ? 'refused' : Promise.reject(error)));
+      found.push(restored === value ? 'right' : restored);
+    }
+    return found.join(' ');
+  };
+  const play = async (text) => {
+    for (const [name, argument] of text.split(' ').map((step) => step.split(':'))) await steps[name](argument);
+    const { target } = (await new Machine(site, 'reader').boot()).job;
+    return { onS3: await outcomes(target.folder()), onDisk: await outcomes(store.series) };
+  };
+  return { play, valueAt, moments, store };
+}
+
+const fastRun = 'write open mark stop jump:60000 boot open write stop jump:-60000';
+
+it.each([
+  [
+    'between two runs',
+    `${fastRun} boot open write mark write wait:60000 mark write stop`,
+    'right right right',
+    'right refused right',
+  ],
+  [
+    'within a run',
+    'write open mark jump:60000 write jump:-60000 write mark write stop',
+    'right right',
+    'right refused',
+  ],
+  ['before a backup', 'write open jump:60000 write jump:-60000 write backup write mark write stop', 'right', 'right'],
+  ['after a backup', 'write open jump:60000 write backup jump:-60000 write mark write stop', 'right', 'refused'],
+  [
+    'by a year',
+    'write open mark jump:31536000000 write jump:-31536000000 write mark write stop',
+    'right right',
+    'right refused',
+  ],
+  [
+    'that no file has seen',
+    'write open mark write jump:20000 wait:1500 jump:-20000 wait:3000 mark write mark stop',
+    'right right right',
+    'refused right right',
+  ],
+  [
+    'twice',
+    `${fastRun} boot open write jump:90000 write jump:-90000 write mark write stop`,
+    'right right',
+    'right refused',
+  ],
+  [
+    'that was wrong from the first backup on',
+    'jump:60000 write open write jump:-60000 write mark write stop',
+    'right',
+    'right',
+  ],
+  [
+    'on a machine that was restored',
+    'write open stop replace:60000 open write stop jump:-60000 boot open write mark write stop',
+    'right',
+    'right',
+  ],
+  [
+    'by replacing the machine',
+    'write open jump:60000 write stop replace:0 open write mark stop wait:15000 mark',
+    'right refused',
+    'right refused',
+  ],
+  [
+    'for a time after the end',
+    `${fastRun} boot open write stop mark wait:15000 mark`,
+    'right right refused',
+    'right refused refused',
+  ],
+  [
+    'while nothing was backed up',
+    `${fastRun} boot write mark stop wait:20000 boot open write mark stop`,
+    'right refused right',
+    'right refused refused',
+  ],
+  [
+    'wrongly, and then corrected',
+    'write open write mark write jump:-30000 write wait:30000 write jump:30000 write mark write stop',
+    'right right',
+    'refused right',
+  ],
+])('a clock is set back %s', async (_name, text, onS3, onDisk) => {
+  expect(await (await story()).play(text)).toEqual({ onS3, onDisk });
+});
+
+it('only the store reveals a correction that is followed by a long pause', async () => {
+  const text =
+    'write open stop jump:20000 boot open write stop jump:-20000 wait:5000 mark wait:30000 boot open write stop';
+  expect(await (await story()).play(text)).toMatchObject({ onS3: 'refused' });
+});
+
+it('a clock that is always fast keeps its own times', async () => {
+  const { play, valueAt, moments, store } = await story();
+  await play('jump:60000 write open write mark write stop boot open write stop');
+  expect(await valueAt(store.series, new Date(+moments[0].at + 60_000))).toBe(2);
+});
+
+it('a refusal names the versions of both moments', async () => {
+  const { play, valueAt, moments, store } = await story();
+  await play(`${fastRun} boot open write mark write stop`);
+  const { message } = await valueAt(store.series, moments[1].at).catch((error) => error);
+  const values = [];
+  for (const [, at, run] of message.matchAll(/--at (\d+) with --run (\d+)/g))
+    values.push(await valueAt(store.series, +at, +run));
+  expect(values).toEqual([1, 3]);
+});
