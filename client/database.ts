@@ -386,6 +386,11 @@ export class Database extends Administration {
     return (await backupApi()).backup(this.#router, target, options);
   }
 
+  /** Resolves when the continuous backup has stored every write that was acknowledged before the call, in any process. */
+  async flushBackup(options?: OperationOptions): Promise<void> {
+    return (await backupApi()).flushBackup(this.#router, options);
+  }
+
   /** Restores a backup, or the newest of a series, into this database, which must be empty. Call it again after an interruption. */
   async restore(source: string | URL, options: RestoreOptions = {}): Promise<RestoreResult> {
     return (await backupApi()).restore(this.#router, source, options);

@@ -76,6 +76,8 @@ export function componentsOf(
     blockAnswers: parts.blockAnswers,
     backupReads: parts.backupReads,
     loadRequests: parts.loadRequests,
+    flushRequests: parts.flushRequests,
+    writeFence: parts.writeFence,
     listeners: parts.listeners,
     watches: parts.watches,
     historyTransfer: parts.historyTransfer,

@@ -226,6 +226,7 @@ const ofOperators = (
     userAdmin,
     keyRequests,
     compaction,
+    flushRequests,
   }: Parts,
   trace: TraceRecorder,
   restart: () => void,
@@ -251,7 +252,9 @@ const ofOperators = (
   [Tag.setAccess]: (client, message) => userAdmin.onSet(client, message),
   [Tag.settle]: (client, message) => operatorDecision.onSettle(client, message),
   [Tag.status]: (client, message) => {
-    const { activity, backup } = namesOf(message);
+    const { activity, backup, flush, flushed } = namesOf(message);
+    if (typeof flush === 'number') return flushRequests.onFlush(client, message[1], flush);
+    if (typeof flushed === 'number') return flushRequests.onAwait(client, message[1], flushed);
     if (backup === true) return client.send([Tag.statusIs, message[1], status.ofBackups]);
     const conflicts = commits.conflicts.report(authorizer.rightsOf(client).mayRead);
     client.send([Tag.statusIs, message[1], { ...status.answer(activity), conflicts }]);
@@ -363,7 +366,8 @@ export class Dispatch implements PeerListener {
       this.#parts.rangeGuard.refusalOf(message) ??
       this.#parts.holdGuard.refusalOf(message) ??
       this.#parts.ledgerService.refusalOf(message) ??
-      this.#parts.loading.refusalOf(message);
+      this.#parts.loading.refusalOf(message) ??
+      this.#parts.writeFence.refusalOf(message);
     if (refusal === null) (this.#fromClients[message[0]] as Handler<Caller>)(client, message);
     else client.send(refusal);
   }

@@ -389,10 +389,11 @@ export class Node {
         const after = (delayMs: number, action: () => void): Timer => this.#runtime.after(delayMs, () => this.#loopback.during(action));
         audited = this.#part.auditLog.opened(session, greeting, identity, this.#handle);
         const handle = (client: Caller, message: SessionMessage): void => this.#answer(client, message, audited);
-        const { admission, authorizer } = this.#part;
+        const { admission, authorizer, writeFence } = this.#part;
         const account = admission.open(identity?.name ?? null, session.channel.address, () => session.queuedAtPeer > 0);
         const nowMs = (): number => this.#nowMs();
-        const caller = authorizer.opened({ session: audited ?? session, level: session.peer.level, handle, after, nowMs, admission, account }, identity);
+        const { level } = session.peer;
+        const caller = authorizer.opened({ session: audited ?? session, level, handle, after, nowMs, admission, account, writeFence }, identity);
         session.requests = caller;
         this.#clients.opened(session, caller);
         this.#handover?.tell(session);

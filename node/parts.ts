@@ -240,6 +240,7 @@ export function assemble(given: Surroundings): Parts {
   const clientRanges = new ClientRanges({ ...reading, ...local, expiry: servants.expiry, missedWrites: healers.exchange.missedWrites });
   const backups = backupPartsOf({
     ...common, ...basis, ...reserved, startedAtMs: given.startedAtMs, ownCommits: new OwnCommits({ ...common, ...servants }), pageRowsMax,
+    machineClock: runtime.clock,
   });
   const ledgerService = new LedgerService({
     ...common, ...basis, ...servants, ...reserved, pageRowsMax, randomUint32: () => runtime.randomUint32(),

@@ -17,6 +17,7 @@ const efforts = {
   'backups under faults': [2, 100],
   'lives of a backup series': [16, 1_000],
   'streams under faults': [3, 60],
+  'idle minutes of a backup': [5, 60],
   'segments of a stream': [3_000, 100_000],
   'indexes under faults': [3, 60],
   'hostile clients': [1, 50],

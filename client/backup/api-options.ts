@@ -67,7 +67,13 @@ const upTo =
     boundedInteger(name, value, most);
 /** The nodes keep their history for a waiting stream for an hour. */
 export const intervalMsMax = 1_800_000;
-const continuous = { ...schedule, intervalMs: upTo(intervalMsMax), lagMsMax: count, rejectOnClose: flagOf };
+const continuous = {
+  ...schedule,
+  intervalMs: upTo(intervalMsMax),
+  lagMsMax: count,
+  rejectOnClose: flagOf,
+  closeTimeoutMs: count,
+};
 const waitMs = (name: string, value: unknown): unknown => value === 0 || count(name, value);
 export const checks = {
   store,

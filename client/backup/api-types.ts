@@ -77,6 +77,8 @@ export interface ContinuousBackupOptions extends Partial<BackupScheduleOptions> 
   lagMsMax?: number | undefined;
   /** Whether `stop` and `db.close` reject if the last changes could not be stored; by default only with `open`. */
   rejectOnClose?: boolean | undefined;
+  /** How long `stop` and `db.close` may go on uploading, as long as they make progress; by default 120,000. */
+  closeTimeoutMs?: number | undefined;
 }
 
 /** The option `backup` of `open`. */

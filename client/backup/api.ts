@@ -32,6 +32,8 @@ import { NotOwner } from './stream/ownership.ts';
 import { Target, type TargetOptions } from './target.ts';
 import { causeOf } from '../partial-work.ts';
 
+export { flushBackup } from './flush.ts';
+
 interface Call<T> {
   readonly router: Router | null;
   readonly result: Promise<T>;
@@ -182,7 +184,8 @@ export function startUp(router: Router, options: OpenBackupOptions): Promise<voi
     const reporter = reporterFor(router, options, () => call.stop());
     const call = start(router, options.target, options, async (target) => {
       await checkKey(target);
-      const starting: StartUp = new StartUp(jobOf(router, target, options), { ...options, ...reporter }, () => {
+      const settings = { ...options, ...reporter, isEmbedded: router.settings.embedded !== undefined };
+      const starting: StartUp = new StartUp(jobOf(router, target, options), settings, () => {
         call.flush = flusher(starting.continuous, reporter, options.rejectOnClose !== false);
         // A time limit for the start must not end the protection of a database that is in use.
         call.ignoreSignal();

@@ -46,7 +46,11 @@ export class TargetFault extends Error {
 }
 
 export class TargetBusy extends TargetFault {
-  constructor(path: string) {
+  /** The IDs of the leases that were in the way, if they are known. */
+  readonly holders: readonly string[];
+
+  constructor(path: string, holders: readonly string[] = []) {
     super('refused', `another dtp is writing to ${path}. Wait for it to finish.`);
+    this.holders = holders;
   }
 }

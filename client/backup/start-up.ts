@@ -1,4 +1,5 @@
 /** The option `backup` of `open`: waits for the series, restores it into an empty database, and then streams. */
+import { refusalIn } from '../wire/messages/backup-records.ts';
 import { BackupFault } from './fault.ts';
 import { restoreAtOpen } from './restore-at-open.ts';
 import type { Job } from './run.ts';
@@ -75,7 +76,8 @@ export class StartUp {
         if (records === undefined) return;
         this.#hadData = true;
         // A restored database becomes the owner only with its first run.
-        this.#isOwn = records.positions.length > 0 || !records.facts.has(restoreRecord);
+        const isOwner = records.positions.length > 0 || !records.facts.has(restoreRecord);
+        this.#isOwn = isOwner && refusalIn(records.all) === undefined;
         void this.#readyAfterPatience(() => this.#isOwn);
       }),
     );
@@ -104,7 +106,9 @@ export class StartUp {
   }
 
   #ready(): void {
-    if (!this.#isReady) this.#onReady();
+    if (this.#isReady) return;
     this.#isReady = true;
+    this.continuous.guardWrites();
+    this.#onReady();
   }
 }

@@ -184,7 +184,7 @@ export class Target {
         lock = await this.#lockDirectory(kind === 'stream' ? join(this.path, streamLease.folder) : this.path);
       else {
         const lease = (lock = inner.#newLease(remote, kind, () => end(new TargetBusy(this.path))));
-        if (!(await lease.take(waits))) throw new TargetBusy(this.path);
+        if (!(await lease.take(waits))) throw new TargetBusy(this.path, lease.rivals);
         const outer = remote.fence;
         remote = {
           ...remote,

@@ -45,6 +45,7 @@ export function errorOf(answer: Failed): DtpError {
   const { code, message } = fieldsOf(answer);
   if (isForOverload(answer)) return new DtpError('deadline-exceeded', message, { overloaded: true });
   if (message === readOnlyMessage) return readOnlyError();
+  if (code === 'backup-refused') return new DtpError(code, message, { reason: namesOf(answer)['reason'] });
   return isErrorCode(code) ? new DtpError(code, message) : new DtpError('unavailable', `${code}: ${message}`);
 }
 

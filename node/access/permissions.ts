@@ -83,7 +83,11 @@ export const permissions = {
   [Tag.ledgerRedact]: admin('redact the ledger'),
   [Tag.ledgerExpire]: admin('restore the ledger'),
 
-  [Tag.status]: seeStatus,
+  // The answer to a flush has none of the status.
+  [Tag.status]: unless<MessageOf<typeof Tag.status>>(
+    (message) => typeof namesOf(message)['flush'] === 'number',
+    seeStatus,
+  ),
   [Tag.progressWanted]: seeStatus,
   [Tag.explain]: operate('read transaction traces'),
   [Tag.recent]: operate('read transaction traces'),

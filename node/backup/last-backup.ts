@@ -18,7 +18,8 @@ import type { Levels } from '../membership/levels.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Notices } from '../reserved/notices.ts';
 import type { OwnCommits } from '../reserved/own-commits.ts';
-import { parseRecord, withRecord, type StoredRecord } from './stream-records.ts';
+import { isOutdated, parseRecord, withRecord, type StoredRecord } from './stream-records.ts';
+import type { WriteFence } from './write-fence.ts';
 
 /** Milliseconds since 1970, in decimal digits. */
 const timeKey = reservedKey('backup');
@@ -36,13 +37,16 @@ export interface LastBackupOptions {
   readonly clock: { readonly wallMs: number };
   readonly nowMs: () => number;
   readonly levels: Pick<Levels, 'current'>;
-  readonly notices: Pick<Notices, 'get'>;
+  readonly notices: Pick<Notices, 'get' | 'follow'>;
   readonly ownCommits: Pick<OwnCommits, 'commit'>;
   readonly topology: Pick<Topology, 'view'>;
   readonly startedAtMs: number;
+  readonly writeFence: Pick<WriteFence, 'renew' | 'adopt'>;
 }
 
 export class LastBackup {
+  /** Called when the records have changed. */
+  onChange = (): void => {};
   readonly #options: LastBackupOptions;
   /** When each name was last reported to this process, by the monotonic clock. */
   readonly #heard = new Map<string, { atMs: number; delayMs: number }>();
@@ -51,6 +55,10 @@ export class LastBackup {
 
   constructor(options: LastBackupOptions) {
     this.#options = options;
+    options.notices.follow(recordsKey, () => {
+      options.writeFence.adopt(this.#stored());
+      this.onChange();
+    });
   }
 
   /** Undefined while the feature level allows no record. */
@@ -77,7 +85,7 @@ export class LastBackup {
   onTaken(client: Client, message: MessageOf<typeof Tag.backupTaken>): void {
     const [, request, atMs] = message;
     const { lagMs, isWriting, source, record: text } = namesOf(message);
-    const { clock, ownCommits } = this.#options;
+    const { clock, ownCommits, writeFence } = this.#options;
     const { status } = this;
     if (status === undefined)
       return client.send([Tag.failed, request, 'not-supported', `This needs feature level ${levelOfBackupRecord}.`]);
@@ -101,11 +109,12 @@ export class LastBackup {
       // A process that has not noticed the writer yet must not replace its report.
       if (report?.isWriting === false && !facts && live?.isWriting === true && live.sender !== report.sender)
         return client.send([Tag.statusIs, request, {}]);
+      if (report !== undefined && !isOutdated(status.records ?? [], record)) writeFence.renew(name, report);
       commit(this.#replacement(withRecord(this.#stored(), record, wallMs)), report ? name : undefined);
     } else if (lagMs === null)
       commit(
         this.#replacement(
-          this.#stored().map((each) => ({ ...each, report: null })),
+          this.#stored().map((each) => ({ ...each, report: null, refusal: null })),
           true,
         ),
       );
@@ -161,7 +170,8 @@ export class LastBackup {
       // A writer or a node of 0.4.0 has taken over the reporting.
       if (record.name !== '' && kind === undefined) return { ...record, report: null };
       // A writer that has missed a report may be dead, so nothing counts as stored since its last one.
-      const report: StreamReport = { ...record.report, lagMs: record.report.lagMs + silentMs, isWriting: false };
+      const lagMs = record.report.lagMs + silentMs;
+      const report: StreamReport = { ...record.report, lagMs, isWriting: false, isSilent: true };
       return { ...record, report };
     });
   }

@@ -15,19 +15,30 @@ export function parseRecord(text: unknown): BackupRecord | null {
   if (typeof text !== 'string' || text.length > lengthMax) return null;
   try {
     const record = JSON.parse(text) as BackupRecord;
-    const { name, report, facts } = record;
-    const numbers = [...(report ? [report.lagMs, report.lagMsMax] : []), ...(facts ? [facts.epoch, facts.serial] : [])];
-    return typeof name === 'string' && numbers.every((each) => uint(each)) ? record : null;
+    const { name, report, facts, refusal } = record;
+    const numbers = [
+      ...(report ? [report.lagMs, report.lagMsMax] : []),
+      ...(report?.permit === undefined ? [] : [report.permit.forMs, report.permit.untilMs]),
+      ...(facts ? [facts.epoch, facts.serial] : []),
+      ...(refusal ? [refusal.epoch] : []),
+    ];
+    const texts = [name, ...(refusal ? [refusal.message] : [])];
+    return texts.every((each) => typeof each === 'string') && numbers.every((each) => uint(each)) ? record : null;
   } catch {
     return null;
   }
 }
 
-/** A part that the record lacks is kept. A delayed message, or one from a former writer, changes nothing. */
+/** Whether the record is a delayed message, or one from a former writer. */
+export function isOutdated(records: readonly BackupRecord[], { name, facts: given }: BackupRecord): boolean {
+  const known = records.find((each) => each.name === name)?.facts;
+  return known !== undefined && given !== undefined && (given.epoch - known.epoch || given.serial - known.serial) < 0;
+}
+
+/** A part that the record lacks is kept. An outdated record changes nothing. */
 export function withRecord(records: readonly StoredRecord[], record: BackupRecord, nowMs: number): StoredRecord[] {
   const before = records.find(({ name }) => name === record.name);
-  const [known, given] = [before?.facts, record.facts];
-  if (known && given && (given.epoch - known.epoch || given.serial - known.serial) < 0) return [...records];
+  if (isOutdated(records, record)) return [...records];
   const atMs = record.report === undefined ? (before?.atMs ?? nowMs) : nowMs;
   return [...records.filter((each) => each !== before), { ...before, ...record, atMs }].slice(-recordsMax);
 }

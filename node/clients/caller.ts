@@ -52,6 +52,8 @@ export interface CallerOptions {
   readonly account: Account;
   /** The feature level of the client's release. */
   readonly level?: number;
+  /** It may delay or replace the acknowledgement of a commit. */
+  readonly writeFence?: { withholds(response: Message, caller: Caller): boolean };
   readonly meter?: RequestMeter;
   readonly traced?: TracedCommits;
   readonly mayRead?: (key: string) => boolean;
@@ -118,7 +120,8 @@ export class Caller {
   }
 
   send(original: Message): void {
-    const { session, meter, traced } = this.#options;
+    const { session, meter, traced, writeFence } = this.#options;
+    if (writeFence?.withholds(original, this) === true) return;
     meter?.sent(original);
     const message = session.version === 1 ? withPlainValues(original) : (traced?.withReport(original) ?? original);
     if (!answers.has(message[0])) return session.send(message);

@@ -7,6 +7,7 @@ import type { S3Credentials, S3Options } from '../api-types.ts';
 import { TargetFault } from '../fault.ts';
 import { encryptionHeadersOf, regionPattern, urlOf, type Address } from './address.ts';
 import { credentialSourceOf, type CredentialSource } from './credentials.ts';
+import { Pace } from './pace.ts';
 import { Route, type HttpResponse } from './route.ts';
 import { doubledMs } from '../../wire/backoff.ts';
 
@@ -23,6 +24,7 @@ export interface Request {
 
 interface Response extends HttpResponse {
   readonly xml?: Xml;
+  readonly tookMs: number;
 }
 
 interface Xml {
@@ -52,6 +54,8 @@ const parser = new XMLParser({
 });
 /** S3 reports these with status 400, although they are faults of the connection. */
 const transferErrors = new Set(['RequestTimeout', 'IncompleteBody', 'BadDigest', 'XAmzContentSHA256Mismatch']);
+/** How a route reports that its time limit has passed. */
+const silences = /has stalled|does not answer/;
 const backoffMs = { first: 100, most: 5_000 } as const;
 /** Attempts after an error that is probably a mistake in the settings. */
 const doubtfulAttempts = 3;
@@ -61,6 +65,7 @@ export class Bucket {
   readonly url: string;
   /** Unlike `url`, it tells buckets of one name in different stores apart. */
   readonly httpUrl: string;
+  readonly pace = new Pace();
   readonly #credentials: CredentialSource;
   readonly #uploadHeaders: Record<string, string>;
   /** Attempts take turns among these, until the store has answered on one. */
@@ -110,20 +115,26 @@ export class Bucket {
   /** Also resolves for a missing key (404), a failed condition (412) and a range past the end (416). */
   async send(method: 'GET' | 'PUT' | 'DELETE', key: string, request: Request): Promise<Response> {
     const { signal } = request;
-    let [untilMs, doubts] = [Infinity, 0];
+    const [name, bytes] = [request.query?.['prefix'] ?? key, request.body?.length ?? 0];
+    let [untilMs, doubts, stalls] = [Infinity, 0, 0];
     let refusal: { route: Route; outcome: Response } | undefined;
     for (let attempt = 0; ; attempt++) {
       // The limit grows, because a slow link looks like a stall while the system's send buffer drains.
-      const stallMs = Math.max(1_000, (this.#timeoutMs * Math.min(attempt + 1, 6)) / 6);
+      const mostMs = Math.max(1_000, (this.#timeoutMs * Math.min(attempt + 1, 6)) / 6);
+      // A store that has never answered gets few attempts, so only the first is short.
+      const stallMs =
+        this.#hasAnswered || attempt === 0 ? Math.min(mostMs, this.pace.silenceMsMax(bytes, stalls)) : mostMs;
       const route = this.#routes[attempt % this.#routes.length] as Route;
       const outcome = await this.#attempt(route, method, key, request, stallMs).catch((error: unknown) => {
         signal.throwIfAborted();
         if (error instanceof TargetFault) throw error;
         const { message, code } = Object(error) as NodeJS.ErrnoException;
+        if (silences.test(message)) stalls++;
         return message || (code ?? String(error));
       });
       if (typeof outcome !== 'string' && isAnswer(outcome, request)) {
         [this.#hasAnswered, this.#routes] = [true, [route]];
+        this.pace.answered(`${method} ${name}`, bytes + outcome.body.length, outcome.tookMs);
         return outcome;
       }
       const isTransient = typeof outcome === 'string' ? this.#hasAnswered : isTemporary(outcome, this.#hasAnswered);
@@ -133,7 +144,7 @@ export class Bucket {
       if (isTransient ? performance.now() >= untilMs : ++doubts > (doubtfulAttempts - 1) * this.#routes.length) {
         // The store's own answer says more than the failure of another route.
         const last = refusal === undefined || refusal.route === route ? { route, outcome } : refusal;
-        throw this.#fault(last.route, method, request.query?.['prefix'] ?? key, last.outcome);
+        throw this.#fault(last.route, method, name, last.outcome);
       }
       const waitMs = doubledMs(backoffMs.first, attempt, backoffMs.most);
       await sleep((waitMs * (1 + Math.random())) / 2, undefined, { signal });
@@ -161,11 +172,13 @@ export class Bucket {
       datetime: new Date(this.nowMs()).toISOString().replaceAll(/[:-]|\.\d+/g, ''),
     }).sign();
     await request.fence?.();
-    const response = await route.exchange(
+    const beganMs = performance.now();
+    const answer = await route.exchange(
       url,
       { method, headers: Object.fromEntries(headers), signal, timeout: stallMs, ca: this.#address.ca },
       body,
     );
+    const response = { ...answer, tookMs: performance.now() - beganMs };
     this.#hasAnswered ||= response.status >= 500;
     this.#skewMs = Date.parse(response.headers.date ?? '') - Date.now() || 0;
     const isObject = method === 'GET' && query === undefined && response.status < 300;

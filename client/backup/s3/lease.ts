@@ -47,13 +47,18 @@ export interface LeaseOptions extends Terms {
 }
 
 const pollMs = 1_000;
-const releaseMs = 2_000;
+/** Enough to repeat a silent request once. */
+const releaseMs = 3_000;
 /** Names the writer that took the lease last. */
 const holderName = 'holder';
 
 export class Lease {
   /** What each renewal stores in the entry. */
   content = (): Buffer => Buffer.from(this.#id as string);
+  /** The IDs of the live entries that `take` has seen last. */
+  rivals: readonly string[] = [];
+  /** An upload may still arrive, so the next writer must wait for the entry to expire. */
+  mustExpire = false;
   readonly #bucket: Bucket;
   readonly #prefix: string;
   readonly #signal: AbortSignal;
@@ -63,12 +68,24 @@ export class Lease {
   /** The monotonic clock stands still while a machine is suspended, so the store's clock counts too. */
   #renewed = { localMs: -Infinity, storeMs: 0 };
   #renewing: Promise<void> | undefined;
+  /** Whether the last upload of the entry has had no answer. */
+  #mayArrive = false;
 
   constructor(bucket: Bucket, prefix: string, options: LeaseOptions) {
     this.#bucket = bucket;
     this.#prefix = `${prefix}${options.folder}/`;
     this.#signal = options.signal;
     this.#options = options;
+  }
+
+  get id(): string | undefined {
+    return this.#id;
+  }
+
+  /** Not positive if it has to be renewed before this writer may change the store. */
+  get validForMs(): number {
+    const [now, then] = [this.#now(), this.#renewed];
+    return this.#options.validMs - Math.max(now.localMs - then.localMs, now.storeMs - then.storeMs);
   }
 
   /** Resolves to false if there is another writer. With `waits`, only if that one proves to be alive. */
@@ -85,6 +102,7 @@ export class Lease {
         leftMs = this.#localMs - beganMs > pollMs && this.#localMs < untilMs ? graceMs : leftMs - pollMs;
       }
       const live = others.filter(this.#isLive);
+      this.rivals = live.map(({ name }) => name);
       if (live.length === 0 && (await this.#claim())) return true;
       if (live.some(({ name, modifiedMs }) => !waits || modifiedMs > (seen.get(name) ?? Infinity))) break;
       for (const { name, modifiedMs } of live) seen.set(name, modifiedMs);
@@ -103,14 +121,11 @@ export class Lease {
     const limit = new AbortController();
     const { signal } = limit;
     const timer = this.#options.timing.after(releaseMs, () => limit.abort());
-    try {
-      if (this.#isValid) await this.#delete(holderName, signal);
-      if (this.#id !== undefined) await this.#delete(this.#id, signal);
-    } catch {
-      // The caller's result matters more.
-    }
+    const names = this.#id === undefined || this.mustExpire ? [] : [this.#id, ...(this.#isValid ? [holderName] : [])];
+    // The caller's result matters more than a failure here.
+    const [entry] = await Promise.allSettled(names.map((name) => this.#delete(name, signal)));
     timer.cancel();
-    await this.#unlock?.();
+    await this.#unlock?.(entry?.status === 'fulfilled' && !this.#mayArrive);
   }
 
   async #claim(): Promise<boolean> {
@@ -118,7 +133,7 @@ export class Lease {
     await this.#delete(randomHex(this.#options.timing, 4));
     // A new name each time, so that a late deletion of the last entry cannot remove this one.
     const id = (this.#id = randomHex(this.#options.timing, 4));
-    await this.#unlock?.();
+    await this.#unlock?.(true);
     this.#unlock = await this.#options.lockWriter('new', id);
     const began = this.#now();
     await this.#put(id);
@@ -175,8 +190,7 @@ export class Lease {
   }
 
   get #isValid(): boolean {
-    const [now, then] = [this.#now(), this.#renewed];
-    return Math.max(now.localMs - then.localMs, now.storeMs - then.storeMs) < this.#options.validMs;
+    return this.validForMs > 0;
   }
 
   readonly #isLive = ({ modifiedMs }: Listed): boolean => modifiedMs + this.#options.expiryMs > this.#listedMs;
@@ -191,7 +205,12 @@ export class Lease {
     for (const entry of entries.filter(({ name }) => name !== this.#id && name !== holderName)) {
       const unlock = await this.#options.lockWriter('dead', entry.name);
       if (unlock === null) others.push(entry);
-      else await this.#removeDead(entry.name).finally(unlock);
+      else {
+        let isGone = false;
+        await this.#removeDead(entry.name)
+          .then(() => (isGone = true))
+          .finally(() => unlock(isGone));
+      }
     }
     return others;
   }
@@ -200,8 +219,10 @@ export class Lease {
     return (await this.#bucket.send('GET', this.#prefix + name, { signal: this.#signal })).body.toString();
   }
 
-  #put(name: string): Promise<unknown> {
-    return this.#bucket.send('PUT', this.#prefix + name, { body: this.content(), signal: this.#signal });
+  async #put(name: string): Promise<void> {
+    this.#mayArrive ||= name === this.#id;
+    await this.#bucket.send('PUT', this.#prefix + name, { body: this.content(), signal: this.#signal });
+    this.#mayArrive &&= name !== this.#id;
   }
 
   #delete(name: string, signal = this.#signal): Promise<unknown> {

@@ -16,7 +16,8 @@ export interface LocalOptions {
   readonly dataDirectory?: string | undefined;
 }
 
-export type Unlock = () => Promise<void>;
+/** While the writer's entry may still be in the store, the directory stays as the proof of its end. */
+export type Unlock = (isEntryGone: boolean) => Promise<void>;
 
 /** Locks the directory of a new writer, or the one that a dead writer has left. Null if that is not possible. */
 export async function lockWriter(which: 'new' | 'dead', id: string, options: LocalOptions): Promise<Unlock | null> {
@@ -24,13 +25,13 @@ export async function lockWriter(which: 'new' | 'dead', id: string, options: Loc
     const directory = await directoryOf(id, options.dataDirectory ?? os.tmpdir());
     if (which === 'dead') await stat(directory);
     const lock = await options.lockDirectory(directory);
-    const unlock: Unlock = () =>
+    const unlock: Unlock = (isEntryGone) =>
       lock
         .release()
-        .then(() => rm(directory, { recursive: true }))
+        .then(() => (isEntryGone ? rm(directory, { recursive: true }) : undefined))
         .catch(() => {});
     if (lock.warning === undefined) return unlock;
-    await unlock();
+    await unlock(true);
     return null;
   } catch {
     return null;

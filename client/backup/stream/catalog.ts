@@ -61,6 +61,8 @@ export interface Tail {
   readonly changed: Version;
   /** The database that wrote it has at least this position. */
   readonly recorded: Version;
+  /** Later changes may have arrived after the lock was released. Infinity unless the run is sealed. */
+  readonly sealedAt: Version;
   readonly hasStream: boolean;
   readonly isFinal: boolean;
 }
@@ -174,6 +176,7 @@ export class Catalog {
         end,
         changed: end === idleUntil ? (header.newest ?? 0) : end.instant,
         recorded: header.recorded ?? 0,
+        sealedAt: heartbeat?.isSealed === true ? heartbeat.stored : Infinity,
         hasStream: isRun || last !== null,
         isFinal: heartbeat?.isFinal === true,
       };

@@ -4,12 +4,13 @@
  */
 import { levelOfBackupRecord, streamLagMsMax } from '../../wire/messages/survey.ts';
 import type { RawCluster } from '../cluster.ts';
-import { BackupFault, TargetBusy, TargetFault } from '../fault.ts';
+import { BackupFault, TargetBusy } from '../fault.ts';
 import { checkRights, connectedTo, withLock, type Job } from '../run.ts';
 import { isTransient, type ScheduleOptions } from '../schedule.ts';
 import type { Target } from '../target.ts';
 import { randomHex } from '../timing.ts';
 import { beginRun, type Run } from './begin.ts';
+import { Closing, closingPollMs, type ClosingOptions } from './closing.ts';
 import { reportLag } from './feed.ts';
 import { Monitor, repeatMs, tickMs, type MonitorOptions } from './monitor.ts';
 import { checkOwner, drillRefusal, NotOwner, readStanding } from './ownership.ts';
@@ -17,17 +18,21 @@ import { readRecords } from './records.ts';
 import { keepHeartbeat } from './runs.ts';
 import { checkUnreserved, Reserved } from './standbys.ts';
 import { RunEnded, StillBlank, Stream, type StreamOptions } from './stream.ts';
+import { WriteGuard } from './write-guard.ts';
 
 export interface ContinuousOptions
   extends
     Omit<ScheduleOptions, 'everyMs'>,
-    Omit<MonitorOptions, 'lagMsMax' | 'sender'>,
+    Omit<MonitorOptions, 'lagMsMax' | 'sender' | 'permit'>,
+    Pick<ClosingOptions, 'closeTimeoutMs'>,
     Pick<StreamOptions, 'segmentBytes' | 'chunkSegments'> {
   readonly everyMs?: number | undefined;
   readonly intervalMs?: number | undefined;
   readonly lagMsMax?: number | undefined;
   /** It was started by `open`, which has made sure that no other database is in use. */
   readonly isStartUp?: boolean;
+  /** The node runs on this machine. */
+  readonly isEmbedded?: boolean;
   /** The database has the lock and may own the series. */
   readonly onOwner?: () => void;
   /** Another process has the lock. `isStandby`: it stores the changes of this database. */
@@ -38,8 +43,6 @@ export interface ContinuousOptions
 const everyMsDefault = 3_600_000;
 /** The rest of `streamLagMsMax` is left for reading and uploading. */
 const intervalMsDefault = 400;
-/** Container runtimes kill a process ten seconds after SIGTERM. */
-const flushMsMax = 7_000;
 /** The pauses between attempts to get the lock. */
 const retryMs = { urgent: 1_000, failed: 3_000, idle: 65_000, refused: 900_000 } as const;
 /** The process that has just got the lock needs a moment to say which database it belongs to. */
@@ -64,8 +67,9 @@ export class Continuous {
   readonly #job: Job;
   readonly #options: ContinuousOptions & Record<'everyMs' | 'intervalMs' | 'lagMsMax', number> & { sender: string };
   readonly #skipsIdle: boolean;
+  readonly #guard: WriteGuard | undefined;
   #monitor: Monitor | undefined;
-  #isStopping = false;
+  #closing: Closing | undefined;
   #isHealthy = false;
   /** How the last attempt ended, and since when attempts have ended in that way. */
   #last: { error: unknown; sinceMs: number; atMs: number } | undefined;
@@ -80,6 +84,7 @@ export class Continuous {
     this.#job = job;
     this.#options = { ...options, everyMs, intervalMs, lagMsMax, keepForMs, sender: randomHex(job.target.timing, 2) };
     this.#skipsIdle = options.everyMs === undefined;
+    if (options.isStartUp === true) this.#guard = new WriteGuard(job.target, options.isEmbedded === true);
   }
 
   /** Only while this process has a run. */
@@ -103,74 +108,43 @@ export class Continuous {
       );
   }
 
-  /**
-   * Stores the last changes, or rejects. Call it before the target's signal aborts. `endWrites` is called before the
-   * changes are read for the last time, and after the commits that were under way have had time to finish.
-   */
-  async flush(endWrites?: () => void): Promise<void> {
-    const { target } = this.#job;
-    const beganMs = target.nowMs;
-    const progress = { why: `they were not stored within ${flushMsMax / 1_000} s.`, isStored: false };
-    this.#isStopping = true;
-    await target.within(async (limited, end) => {
-      const store = async (): Promise<void> => {
-        while (!limited.signal.aborted && !(await this.#finish(beganMs, progress, endWrites)))
-          await limited.sleep(tickMs / 5);
-      };
-      await Promise.race([store(), limited.sleep(flushMsMax)]);
-      end(undefined);
-    });
-    if (!progress.isStored)
-      throw new TargetFault('output', `the continuous backup has stopped without its last changes: ${progress.why}`);
+  /** The application begins to use the database that `open` has started this backup for. */
+  guardWrites(): void {
+    this.#guard?.start();
   }
 
-  /** Resolves to false if it is worth another attempt. */
-  async #finish(
-    beganMs: number,
-    progress: { why: string; isStored: boolean },
-    endWrites?: () => void,
-  ): Promise<boolean> {
-    const [monitor, stream, last] = [this.#monitor, this.stream, this.#last];
-    if (last?.error instanceof Error && last.error.message !== '') progress.why = last.error.message;
-    if (monitor === undefined) return false;
+  /** Stores the last changes, or rejects. Call it before the target's signal aborts. */
+  async flush(endWrites?: ClosingOptions['endWrites']): Promise<void> {
+    this.#closing = new Closing(this.#job.target, {
+      closeTimeoutMs: this.#options.closeTimeoutMs,
+      checksFiles: this.#options.isStartUp === true,
+      endWrites,
+      monitor: () => this.#monitor,
+      lastAttempt: () => this.#last,
+    });
     try {
-      if (stream !== undefined) {
-        // From now on, a standby that stops must store its own last writes.
-        monitor.isWriting = false;
-        await monitor.report();
-        await stream.writer.catchUp();
-        endWrites?.();
-        // A standby that has left by now has made its last write.
-        await monitor.look();
-        await stream.writer.catchUp();
-        progress.isStored = !stream.hasGap;
-        await stream.finish();
-        progress.isStored = true;
-        // Without a volume or a standby, this is the last chance to replace a lost file. The next attempt does that.
-        if (this.#options.isStartUp === true && !monitor.hasStandby) await stream.checkFiles();
-        return (progress.isStored = !stream.hasGap);
+      await this.#closing.run();
+    } finally {
+      // Otherwise the writes of the processes that stay would wait for a permit.
+      if (this.#guard?.permit !== undefined && this.#monitor?.hasStandby === false && this.#monitor.isReporting) {
+        this.#guard.stop();
+        await this.#monitor.report();
       }
-      if (!monitor.isLeaving) await monitor.look();
-      endWrites?.();
-      monitor.isLeaving = true;
-      const { isDrill } = await monitor.look();
-      progress.isStored = this.stream === undefined && monitor.isWriting && !monitor.hasUnstored;
-      if (monitor.isWriting || this.stream !== undefined) return false;
-      const hasTried = last !== undefined && last.atMs >= beganMs;
-      progress.isStored =
-        isDrill || (monitor.isStandby ? hasTried && last.error instanceof TargetBusy : !monitor.hasUnstored);
-      return progress.isStored || (hasTried && last.error instanceof NotOwner);
-    } catch (error) {
-      progress.why = (error as Error).message;
-      return false;
     }
+  }
+
+  get #isStopping(): boolean {
+    return this.#closing !== undefined;
   }
 
   /** Checks the settings, and runs `work` while a monitor reports the lag. */
   #connected(outer: Target, work: (job: Job, cluster: RawCluster, monitor: Monitor) => Promise<void>): Promise<void> {
     return outer.within((target, end) =>
       this.#job.connect(target.signal, async (cluster, onProgress) => {
-        const job = connectedTo({ ...this.#job, target }, cluster, onProgress);
+        const job = connectedTo({ ...this.#job, target }, cluster, (work) => {
+          this.#closing?.noteStep(JSON.stringify(work));
+          onProgress(work);
+        });
         await checkLevel(cluster);
         await checkRights(job, cluster);
         const before = await readRecords(cluster, (await cluster.origin()).line);
@@ -179,6 +153,7 @@ export class Continuous {
         if (before.reports.size === 0) await reportLag(cluster, 0);
         const monitor = (this.#monitor = new Monitor(cluster, target, {
           ...this.#options,
+          permit: () => this.#guard?.permit,
           onHealthy: () => this.stream?.isSound !== false && this.#onHealthy(),
         }));
         monitor.isReporting = this.hasSucceeded;
@@ -199,7 +174,9 @@ export class Continuous {
     const { target } = job;
     while (!target.signal.aborted) {
       const atMs = target.nowMs;
-      const error = await this.#attempt(job, cluster, monitor).catch((cause: unknown) => cause);
+      const error = await this.#attempt(job, cluster, monitor)
+        .catch((cause: unknown) => this.#review(cluster, monitor, cause))
+        .catch((cause: unknown) => cause);
       if (target.signal.aborted) return;
       if (error instanceof Reserved) {
         await target.sleep(error.waitMs);
@@ -232,10 +209,25 @@ export class Continuous {
     });
   }
 
+  /** Finds out whether another database has the series now. Resolves to the error of the attempt. */
+  async #review(cluster: RawCluster, monitor: Monitor, error: unknown): Promise<unknown> {
+    if (this.#guard === undefined || this.#job.target.signal.aborted) return error;
+    const records = await monitor.look();
+    const refusal = monitor.isStandby ? undefined : await this.#guard.review(cluster, records, error);
+    if (refusal === undefined) return error;
+    if (error instanceof NotOwner) return refusal;
+    this.#options.onError(refusal, retryMs.urgent);
+    return error;
+  }
+
   /** Watches only the database, so that waiting costs no requests to the store. */
   async #untilDue(target: Target, monitor: Monitor, error: unknown): Promise<void> {
     const [beganMs, epoch] = [target.nowMs, monitor.records?.nextEpoch];
-    for (let wasStandby = false; !target.signal.aborted; await target.sleep(this.#isStopping ? tickMs / 5 : tickMs)) {
+    for (
+      let wasStandby = false;
+      !target.signal.aborted;
+      await target.sleep(this.#isStopping ? closingPollMs : tickMs)
+    ) {
       const { isStandby, hasUnstored, records } = monitor;
       const blockedMs = target.nowMs - (this.#last?.sinceMs ?? beganMs);
       let pauseMs: number = retryMs.failed;
@@ -252,7 +244,7 @@ export class Continuous {
             : `The continuous backup is waiting: the process with the lock of ${target.path} does not store this database’s changes.`;
       }
       const hasChanged = !isStandby && (wasStandby || records?.nextEpoch !== epoch);
-      if (hasChanged || target.nowMs - beganMs >= (this.#isStopping ? tickMs / 5 : pauseMs)) return;
+      if (hasChanged || target.nowMs - beganMs >= (this.#isStopping ? closingPollMs : pauseMs)) return;
       wasStandby = isStandby;
     }
   }
@@ -275,7 +267,9 @@ export class Continuous {
       }
     } finally {
       const wasWriting = monitor.isWriting;
-      monitor.isWriting = false;
+      [monitor.isWriting, monitor.lease] = [false, undefined];
+      // Another writer has taken the lease.
+      if (target.signal.reason instanceof TargetBusy) this.#guard?.permit?.revoke();
       if (wasWriting) await monitor.report();
     }
   }
@@ -294,7 +288,9 @@ export class Continuous {
       await checkOwner(cluster, standing, options.isStartUp);
       await checkUnreserved(each.target, standing.catalog, standing.records.positions);
       [monitor.isWriting, monitor.isReporting, monitor.problem, this.#last] = [true, true, undefined, undefined];
-      await monitor.look();
+      monitor.lease = each.target.lease;
+      const records = await monitor.look();
+      await this.#guard?.onOwner(cluster, records);
       await monitor.report();
       options.onOwner?.();
       return beginRun(each, cluster, standing, { ...options, onGap });

@@ -3,9 +3,11 @@ import { ticksPerMs } from '../../wire/instants.ts';
 import { streamReportMs } from '../../wire/messages/survey.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
+import type { Lease } from '../s3/lease.ts';
 import type { Target } from '../target.ts';
 import { inTurns } from '../timing.ts';
 import { hasCode, readChanges, reportLag } from './feed.ts';
+import type { WritePermit } from './permit.ts';
 import { readRecords, restoreRecord, tryRecord, type Records } from './records.ts';
 import { registerStandby } from './standbys.ts';
 import type { Stream } from './stream.ts';
@@ -18,6 +20,8 @@ export interface MonitorOptions {
   readonly onAlert: (message: string, isSevere: boolean) => void;
   /** The lag is normal again. */
   readonly onHealthy: () => void;
+  /** The permit that the reports carry, if the node depends on one. */
+  readonly permit: () => WritePermit | undefined;
 }
 
 export const tickMs = 500;
@@ -37,6 +41,8 @@ export class Monitor {
   problem: string | undefined;
   /** This process is stopping, and acknowledges no more writes. */
   isLeaving = false;
+  /** Set while this process owns a series on S3. */
+  lease: Lease | undefined;
   /** Both as of the last `look`. */
   records: Records | undefined;
   hasStandby = false;
@@ -116,6 +122,7 @@ export class Monitor {
         isStandby: this.isWriting || this.isLeaving ? false : this.isStandby || undefined,
         now: at,
       });
+      if (this.isStandby) this.#permit?.follow(records.reports.get(name)?.permit);
       if (this.#stream !== undefined || this.isStandby) {
         this.#unstored = undefined;
         return records;
@@ -140,14 +147,21 @@ export class Monitor {
       const { name, path, nowMs } = this.#target;
       const facts = this.#stream?.writer.nextFacts();
       const words = { target: path.slice(-500), ...(problem !== undefined && { problem: problem.slice(0, 1_000) }) };
-      const report = { lagMs, lagMsMax: this.#options.lagMsMax, sender: this.#options.sender, isWriting, ...words };
+      const { lagMsMax, sender } = this.#options;
+      const permit = this.#permit?.next(this.lease, () => void this.report().catch(() => {}));
+      const more = { ...words, ...(permit && { permit }), ...(this.#stream?.hasGap === true && { hasGap: true }) };
+      const [report, lease] = [{ lagMs, lagMsMax, sender, isWriting, ...more }, this.lease?.id];
       this.#reported = { atMs: nowMs, state: this.#state };
-      return tryRecord(this.#cluster, { name, report, ...(facts && { facts }) });
+      return tryRecord(this.#cluster, { name, report, ...(facts && { facts }), ...(lease !== undefined && { lease }) });
     });
   }
 
+  get #permit(): WritePermit | undefined {
+    return this.records?.isDrill === true ? undefined : this.#options.permit();
+  }
+
   get #state(): string {
-    return `${this.lagMs > this.#options.lagMsMax} ${this.isWriting} ${this.problem}`;
+    return `${this.lagMs > this.#options.lagMsMax} ${this.isWriting} ${this.problem} ${this.#permit === undefined}`;
   }
 
   async #firstChange(line: string, since: Version | undefined, upTo: Version): Promise<Version | null> {
@@ -172,7 +186,9 @@ export class Monitor {
     const { nowMs } = this.#target;
     const isBehind = this.lagMs > this.#options.lagMsMax;
     const isDue =
-      nowMs - this.#reported.atMs >= (isBehind ? tickMs : streamReportMs) || this.#state !== this.#reported.state;
+      nowMs - this.#reported.atMs >= (isBehind ? tickMs : streamReportMs) ||
+      this.#state !== this.#reported.state ||
+      this.#permit?.isDue === true;
     // Nodes of 0.4.0 would take a report of a waiting process for one of a writer.
     if (isDue && (this.isWriting || this.records?.isKept === true)) {
       if (this.isReporting) await this.report();

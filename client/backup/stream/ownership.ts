@@ -98,8 +98,8 @@ async function hasAllChanges(cluster: RawCluster, standing: Standing, isStartUp:
     const position = records.positions.find(({ run }) => run === id);
     if (position !== undefined) return position.upTo >= Math.min(upTo, tail.recorded);
     const isSource = restored === undefined || !branch.isRun ? sourceLine === line : restored.branch === id;
-    if (isSource && !hasOwned && Number(sourceAt) >= Math.max(branch.begin.instant, Math.min(upTo, tail.changed)))
-      return tail.hasStream || lastRun !== null || isStartUp;
+    const needed = Math.max(branch.begin.instant, Math.min(upTo, tail.changed, tail.sealedAt));
+    if (isSource && !hasOwned && Number(sourceAt) >= needed) return tail.hasStream || lastRun !== null || isStartUp;
     const fork = await forkFrom(standing, branch);
     if (fork !== undefined && fork >= Math.min(upTo, tail.changed)) return true;
     if (!start?.parent || start.isHandover || !(await changesNothing(cluster, branch, tail))) return false;

@@ -1,5 +1,6 @@
 /** What a database knows about its backups. It keeps that in a system key, which every copy of its data has too. */
 import { DtpError } from '../../wire/errors.ts';
+import { drillPrefix } from '../../wire/messages/backup-records.ts';
 import { addNames } from '../../wire/messages/fields.ts';
 import { Tag } from '../../wire/messages/messages.ts';
 import { streamLagMsMax, type BackupRecord, type StreamReport } from '../../wire/messages/survey.ts';
@@ -21,8 +22,6 @@ export interface Facts extends NonNullable<BackupRecord['facts']> {
   readonly line: string;
   /** A writer keeps its former position until it knows that the store has its new run. */
   readonly positions?: readonly Position[];
-  /** Every change up to this version is in the store. */
-  readonly stored?: Version;
   /** Neither the series nor the database has had a key. */
   readonly isBlank?: boolean;
   /** The IDs of the last backups that were begun. */
@@ -36,8 +35,7 @@ export interface Facts extends NonNullable<BackupRecord['facts']> {
 }
 
 export const restoreRecord = 'restore';
-/** Stands before the `source` of a drill. */
-export const drillPrefix = 'drill:';
+export { drillPrefix };
 /** A database that cannot write, as on a full disk, must still get its last changes into the store. */
 const recordMs = 3_000;
 
@@ -53,6 +51,8 @@ export interface Records {
   /** A writer of 0.4.0 has the empty name. */
   readonly reports: ReadonlyMap<string, StreamReport>;
   readonly nextEpoch: number;
+  /** As the nodes keep them. */
+  readonly all: readonly BackupRecord[];
 }
 
 /** `line` is the database's timeline ID. */
@@ -80,6 +80,7 @@ export async function readRecords(cluster: RawCluster, line: string): Promise<Re
     positions,
     reports,
     nextEpoch,
+    all: newest?.records ?? [],
   };
 }
 

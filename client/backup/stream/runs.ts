@@ -55,6 +55,8 @@ export interface Heartbeat extends Header {
   readonly timeMs: number;
   /** The writer has stopped after storing all changes. */
   readonly isFinal: boolean;
+  /** The writer has stopped during an upload. A file that ends after `stored` may have arrived too late for the next owner. */
+  readonly isSealed?: boolean;
   /** Until this time of the store, the lock is left to the other processes of the writer's database. */
   readonly reservedUntilMs?: number;
 }

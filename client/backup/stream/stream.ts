@@ -9,13 +9,13 @@ import { dueInMs, type ScheduleOptions } from '../schedule.ts';
 import { inTurns } from '../timing.ts';
 import type { Run } from './begin.ts';
 import { Catalog } from './catalog.ts';
-import { hasCode } from './feed.ts';
+import { awaitFlush, hasCode } from './feed.ts';
 import { planFor, type Plan } from './plan.ts';
 import { hasCurrentKey, writeHeartbeat } from './runs.ts';
 import { reservedMs } from './standbys.ts';
 import { diskHeartbeatMs, StreamWriter, type WriterOptions } from './writer.ts';
 
-export interface StreamOptions extends ScheduleOptions, Omit<WriterOptions, 'series' | 'onNote'> {
+export interface StreamOptions extends ScheduleOptions, Omit<WriterOptions, 'series' | 'onNote' | 'fence'> {
   readonly intervalMs: number;
   /** A scheduled backup is left out if nothing has changed. */
   readonly skipsIdle: boolean;
@@ -28,6 +28,7 @@ export interface StreamOptions extends ScheduleOptions, Omit<WriterOptions, 'ser
 }
 
 const retryMs = 30_000;
+const flushRetryMs = 400;
 /** How often the files since the newest backup are listed, if there are new ones. */
 const checkMs = 600_000;
 /** Even an idle database gets a backup this often, so that retention and new keys take effect. */
@@ -60,6 +61,7 @@ export class Stream {
     this.writer = new StreamWriter(cluster, run, lagMs, {
       ...options,
       series: () => job.target.folder(),
+      fence: job.target.lease?.fence,
       onNote: job.onNote,
     });
   }
@@ -81,7 +83,7 @@ export class Stream {
   /** Runs until the target's signal aborts, which `end` does. Each step has its own loop, so none delays another. */
   async run(end: (reason: unknown) => void): Promise<void> {
     const { target } = this.#job;
-    const loops = [this.#keepCopying(), this.#keepBackingUp()];
+    const loops = [this.#keepCopying(), this.#keepBackingUp(), this.#keepFlushing()];
     if (target.lease === undefined) loops.push(this.#repeat(diskHeartbeatMs, () => this.#beat()));
     else {
       target.lease.content = () => textOf(this.writer.heartbeat);
@@ -101,6 +103,22 @@ export class Stream {
     await this.#options.record();
     // The changes are safe without it.
     await this.#beat().catch(() => {});
+  }
+
+  /**
+   * An upload that arrives after the lock was released adds changes that the next owner has not restored. So either a
+   * last heartbeat excuses it from them within `limitMs`, or the lease is left to expire.
+   */
+  async stopUploads(limitMs: number): Promise<void> {
+    const { target } = this.#job;
+    this.writer.isStopped = true;
+    if (!this.writer.isInDoubt || target.signal.aborted) return;
+    const sealing = this.#beat().then(
+      () => true,
+      () => false,
+    );
+    const isSealed = await target.within((limited) => Promise.race([sealing, limited.sleep(limitMs)]));
+    if (isSealed !== true && target.lease !== undefined) target.lease.mustExpire = true;
   }
 
   /** Sets `hasGap` if a file that the newest moment needs is missing. */
@@ -131,6 +149,7 @@ export class Stream {
       return writeHeartbeat(stored, {
         ...this.writer.heartbeat,
         isFinal,
+        ...(this.writer.isStopped && { isSealed: true }),
         ...(this.#options.hasStandby() && { reservedUntilMs }),
       });
     });
@@ -172,6 +191,23 @@ export class Stream {
         this.#options.onStored();
       },
       Math.min(this.#options.intervalMs, retryMs),
+    );
+  }
+
+  /** Serves `db.flushBackup`, whose callers watch the position in the database. */
+  #keepFlushing(): Promise<void> {
+    let served = 0;
+    return this.#repeat(
+      0,
+      async () => {
+        const wanted = await awaitFlush(this.#cluster, served);
+        if (wanted === null) return this.#job.target.sleep(retryMs);
+        if (wanted <= served) return;
+        await this.writer.catchUp().catch(endIfGone);
+        await this.#options.record();
+        served = wanted;
+      },
+      flushRetryMs,
     );
   }
 
@@ -230,6 +266,7 @@ export class Stream {
       await step().then(onSuccess, (error: unknown) => {
         if (target.signal.aborted) return;
         this.#failing.add(step);
+        if (this.writer.isStopped) return;
         if (error instanceof RunEnded || (error instanceof BackupFault && error.kind === 'refused')) throw error;
         const waitMs = pauseMs || failedMs;
         if (error instanceof TargetBusy) this.#job.onNote(`The next backup is waiting: ${error.message}`);

@@ -6,12 +6,13 @@ import assert from 'node:assert';
 import { ticksPerMs } from '../../wire/instants.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
-import { BackupFault } from '../fault.ts';
+import { BackupFault, TargetFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import type { Row } from '../rows.ts';
+import { bytesOf } from '../segments.ts';
 import { inTurns } from '../timing.ts';
 import type { Run } from './begin.ts';
-import { awaitChange, hasCode, readChanges, readUsers } from './feed.ts';
+import { awaitChange, hasCode, isSignOfLife, readChanges, readUsers } from './feed.ts';
 import { StreamFiles, type Header } from './files.ts';
 import type { Facts } from './records.ts';
 import { runsIn, type Heartbeat } from './runs.ts';
@@ -21,6 +22,8 @@ export interface WriterOptions {
   readonly series: () => Folder;
   /** Stores `facts` in the database. Resolves to false if it cannot. */
   readonly record: () => Promise<boolean>;
+  /** Resolves if the writer still has the lock. */
+  readonly fence?: (() => Promise<void>) | undefined;
   readonly onNote: (note: string) => void;
   readonly segmentBytes?: number;
   readonly chunkSegments?: number;
@@ -36,6 +39,10 @@ const watchMs = 1_600;
 
 export class StreamWriter {
   readonly run: Run;
+  /** The size of the segment that has to be stored next, from its first attempt on. */
+  uploadingBytes = 0;
+  /** Once it is set, no upload begins, and none that is under way counts as stored. */
+  isStopped = false;
   readonly #cluster: RawCluster;
   readonly #options: WriterOptions;
   readonly #inTurn = inTurns();
@@ -79,6 +86,11 @@ export class StreamWriter {
     return { run: this.run.name, ...this.#header, stored: this.#stored, ...this.#fetched, isFinal: false };
   }
 
+  /** An upload has begun, and may or may not reach the store. */
+  get isInDoubt(): boolean {
+    return this.#attempted > this.#stored;
+  }
+
   get isBlank(): boolean {
     return this.run.facts.isBlank === true && this.#header.newest === undefined && this.#attempted <= this.#stored;
   }
@@ -107,7 +119,7 @@ export class StreamWriter {
         assert(to >= this.#fetched.to, 'the position of a stream has decreased');
         const end = { to, timeMs: this.#cluster.wallMsAt(to) };
         const isUsersDue = users !== null && users.version <= to && users.version !== this.#usersVersion;
-        if (rows.length > 0 || isUsersDue) await this.#append(end, rows, isUsersDue ? [users] : []);
+        if (!rows.every(isSignOfLife) || isUsersDue) await this.#append(end, rows, isUsersDue ? [users] : []);
         if (isUsersDue) this.#usersVersion = users.version;
         this.#fetched = end;
         this.#currentAtMs = beganMs - (upTo - to) / ticksPerMs;
@@ -181,8 +193,18 @@ export class StreamWriter {
       ...(newest !== undefined && { newest, ...(isRecorded && { recorded: newest }) }),
     };
     const chunk = (this.#chunk ??= { folder: files.newChunk(from, this.#cluster.newId().slice(0, 8)), segments: 0 });
+    this.#checkNotStopped();
+    this.uploadingBytes = rows.reduce((sum, row) => sum + bytesOf(row), 0);
     await files.write({ chunk: chunk.folder, from, ...end }, { ...header, rows: [...rows, ...users] });
+    // After a pause, the file may have arrived too late for the restore of a successor.
+    await this.#options.fence?.();
+    this.#checkNotStopped();
+    this.uploadingBytes = 0;
     [this.#stored, this.#fetched, this.#header] = [end.to, end, header];
     if (++chunk.segments >= (this.#options.chunkSegments ?? chunkSegmentsDefault)) this.endChunk();
+  }
+
+  #checkNotStopped(): void {
+    if (this.isStopped) throw new TargetFault('output', 'the continuous backup has stopped.');
   }
 }

@@ -29,6 +29,7 @@ interface BackupOptions extends ConnectionOptions {
   readonly keepFor?: number;
   readonly interval?: number;
   readonly lagMax?: number;
+  readonly closeTimeout?: number;
   readonly owner?: boolean;
   readonly takeOver?: boolean;
   readonly fullEvery?: number;
@@ -86,6 +87,11 @@ export function registerBackup(program: Command, terminal: Terminal): void {
         spanMs('--lag-max'),
       )
       .option(
+        '--close-timeout <duration>',
+        'with --continuous: how long to go on uploading after SIGTERM (default: 2m)',
+        spanMs('--close-timeout'),
+      )
+      .option(
         '--full-every <number>',
         'make every nth backup of the series a full one (default: --keep, at most 24)',
         wholeNumber,
@@ -139,8 +145,8 @@ async function runBackup(
   }
   if (directory === undefined)
     command.error("error: missing required argument 'directory'", { code: 'commander.missingArgument' });
-  if (options.continuous !== true && (options.interval ?? options.lagMax) !== undefined)
-    throw new InputError('--interval and --lag-max need --continuous', 'usage');
+  if (options.continuous !== true && (options.interval ?? options.lagMax ?? options.closeTimeout) !== undefined)
+    throw new InputError('--interval, --lag-max and --close-timeout need --continuous', 'usage');
   const stop = new AbortController();
   const target = await targetAt(directory, options, stop.signal);
   if (options.verify === true || options.list === true) return inspectBackups(target.folder(), options, terminal);
@@ -226,6 +232,7 @@ function continuousOf(job: Job, options: BackupOptions, terminal: Terminal): Con
     keepForMs: options.keepFor,
     intervalMs: options.interval,
     lagMsMax: options.lagMax,
+    closeTimeoutMs: options.closeTimeout,
     onAlert,
     onBackup: (taken) => report(taken, options, terminal),
     onError: (error, ms) =>

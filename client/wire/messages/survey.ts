@@ -62,6 +62,18 @@ export interface StreamReport {
   readonly isWriting: boolean;
   /** Why the changes are not being stored. */
   readonly problem?: string;
+  /** A file is lost, so the stored changes cannot be restored. */
+  readonly hasGap?: boolean;
+  /** Only from a backup that `open` has started on an embedded database. */
+  readonly permit?: Permit;
+  /** Set by the node if the reports have stopped. */
+  readonly isSilent?: boolean;
+}
+
+/** How long the node may acknowledge writes without a new report: for `forMs`, but not beyond the time of day `untilMs`. */
+export interface Permit {
+  readonly forMs: number;
+  readonly untilMs: number;
 }
 
 export const isBehind = ({ lagMs, lagMsMax, problem }: StreamReport): boolean =>
@@ -71,8 +83,17 @@ export interface BackupRecord {
   readonly name: string;
   /** Null once it is retired. */
   readonly report?: StreamReport | null;
-  /** Only clients interpret them. A higher epoch, or a higher serial in one epoch, is newer. */
-  readonly facts?: { readonly epoch: number; readonly serial: number };
+  /** A higher epoch, or a higher serial in one epoch, is newer. Clients add further facts. */
+  readonly facts?: {
+    readonly epoch: number;
+    readonly serial: number;
+    /** Every change up to this version is in the store. */
+    readonly stored?: number;
+  };
+  /** The ID of the lease with which a process of this database has last written to the series. */
+  readonly lease?: string;
+  /** Another database has taken the series over from the run with this epoch. Null withdraws it. */
+  readonly refusal?: { readonly epoch: number; readonly message: string } | null;
 }
 
 export interface BackupStatus {

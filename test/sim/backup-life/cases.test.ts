@@ -6,26 +6,13 @@ import { namesInSeries } from '../../../client/backup/series.ts';
 import { Continuous } from '../../../client/backup/stream/continuous.ts';
 import { ownerOf, takeOver } from '../../../client/backup/stream/handover.ts';
 import { pickMoment } from '../../../client/backup/stream/pick.ts';
-import { diagnose } from '../../../client/diagnosis/diagnose.ts';
 import { queue } from '../../../client/index.ts';
-import { entriesIn } from '../../unit/backup/scene.ts';
+import { effort } from '../../effort.ts';
 import { linesOf, stateOf } from '../../unit/backup/stream-scene.ts';
 import { Machine, newSite, useVirtualTime } from './machine.ts';
+import { production } from './production.ts';
 
 beforeAll(useVirtualTime);
-
-async function production(options = {}) {
-  const site = newSite(1);
-  const boot = (name: string) => new Machine(site, name).boot();
-  const owner = await boot('owner');
-  await site.settle(owner.db.set('a', 1));
-  await site.settle(owner.open(options));
-  const values = async (at?: Date) =>
-    (await entriesIn((await pickMoment(site.store.series, at)).rows())).map(({ value }) => value);
-  const isBehind = async ({ db }: Machine) =>
-    diagnose({ nodes: await site.settle(db.status()) }).some(({ id }) => id === 'backup-behind');
-  return { ...site, owner, boot, values, isBehind };
-}
 
 it('an idle hour takes at most 120 requests, and 60 for a standby, which then takes over at once', async () => {
   const { world, store, owner, settle, values } = await production({ keep: 48 });
@@ -33,10 +20,11 @@ it('an idle hour takes at most 120 requests, and 60 for a standby, which then ta
   void standby.keep();
   await world.runFor(20_000);
   store.requests.length = 0;
-  await world.runFor(3_600_000);
+  const minutes = effort('idle minutes of a backup');
+  await world.runFor(minutes * 60_000);
   const requestsOf = (name: string): number => store.requests.filter(({ machine }) => machine === name).length;
-  expect(requestsOf('owner')).toBeLessThanOrEqual(120);
-  expect(requestsOf('standby')).toBeLessThanOrEqual(60);
+  expect(requestsOf('owner')).toBeLessThanOrEqual(2 * minutes);
+  expect(requestsOf('standby')).toBeLessThanOrEqual(minutes);
   expect(owner.messages.filter((each) => !each.includes('takes over'))).toEqual([]);
   await owner.stop();
   await settle(owner.db.set('a', 2));

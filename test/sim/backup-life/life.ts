@@ -1,10 +1,11 @@
-/** One life of a series: machines write, idle, crash, overlap, and are copied, restored and drilled, under faults. */
+/** One life of a series: machines write, idle, pause, crash, overlap, and are copied, restored and drilled, under faults. */
 import assert from 'node:assert/strict';
 import { BackupFault, TargetFault } from '../../../client/backup/fault.ts';
 import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
 import { backUp } from '../../../client/backup/run.ts';
 import { takeOver } from '../../../client/backup/stream/handover.ts';
 import { pickMoment } from '../../../client/backup/stream/pick.ts';
+import type { DtpError } from '../../../client/wire/errors.ts';
 import { entriesOf } from '../../unit/backup/scene.ts';
 import { Machine, newSite, type Site } from './machine.ts';
 import { includes, Truth, type State } from './truth.ts';
@@ -22,6 +23,9 @@ class Application extends Machine {
   isDrill = false;
   /** It has been cut off from the store, so others may have taken it for dead. */
   wasCutOff = false;
+  /** It was started as by `open`, which refuses writes when the series is lost. Its directory remembers that. */
+  isGuarded = false;
+  wasGuarded = false;
   writes: { state: State; atMs: number; version: number }[] = [];
 }
 
@@ -31,7 +35,7 @@ export class Life {
   readonly #machines: Application[] = [];
   readonly #story: string[] = [];
   readonly #settings: Record<string, number>;
-  readonly #faults: Record<'clocks' | 'store' | 'files', boolean>;
+  readonly #faults: Record<'clocks' | 'store' | 'delays' | 'files', boolean>;
   /** The moments that have been restorable. */
   readonly #moments: { state: State; atMs: number; version: number; run: string }[] = [];
   readonly #drilled = new Set<State>();
@@ -43,7 +47,12 @@ export class Life {
     const { random } = this.#site.world;
     this.#truth = new Truth(this.#site.store.series);
     this.#newest = this.#truth.states[0];
-    this.#faults = { clocks: random.chance(0.4), store: random.chance(0.5), files: random.chance(0.3) };
+    this.#faults = {
+      clocks: random.chance(0.4),
+      store: random.chance(0.5),
+      delays: random.chance(0.5),
+      files: random.chance(0.3),
+    };
     const everyMs = random.pick([12_000, 12_000, 3_600_000]);
     // Format 2 costs as much for ten keys as for ten thousand.
     const format = seed % 2 === 0 ? 2 : 1;
@@ -57,6 +66,7 @@ export class Life {
     const steps = [
       ...[this.#idle, this.#deploy, this.#deploy, this.#restart, this.#restart, this.#copy, this.#copy],
       ...[this.#stopOne, this.#restore, this.#drill, this.#handOver, this.#extraBackup],
+      ...[this.#pause, this.#pause, this.#flush, this.#closeInHaste],
       ...(clocks ? [this.#stepClock, this.#stepClock] : []),
       ...(this.#faults.store ? [this.#outage, this.#outage] : []),
       ...(files ? [this.#loseFile, this.#loseFile] : []),
@@ -65,6 +75,7 @@ export class Life {
       await this.#deploy();
       await this.#write(this.#machines[0]);
       store.failureChance = this.#faults.store ? 0.05 : 0;
+      store.delayMs = this.#usualDelayMs;
       for (let count = 0; count < 9; count++) {
         const step = this.#up.length === 0 && random.chance(0.6) ? this.#restart : random.pick(steps);
         this.#note(step.name);
@@ -92,6 +103,12 @@ export class Life {
   get #owner(): Application | undefined {
     return this.#up.find(({ continuous, wasCutOff }) => continuous?.stream && !wasCutOff);
   }
+
+  /** Some requests are slow, and some get no answer. */
+  readonly #usualDelayMs = (): number => {
+    const { random } = this.#site.world;
+    return this.#faults.delays && random.chance(0.04) ? random.pick([300, 900, 2_500, Infinity]) : 0;
+  };
 
   #note(text: string): void {
     this.#story.push(`${Math.round(this.#site.world.nowMs)} ${text}`);
@@ -137,20 +154,31 @@ export class Life {
     return true;
   }
 
-  async #write(machine: Application): Promise<void> {
+  /** Resolves to whether the write was acknowledged. */
+  async #write(machine: Application): Promise<boolean> {
     const { world, store, settle } = this.#site;
     const [set, deleted] = [[world.random.pick(keys), world.random.pick(keys)], world.random.pick(keys)];
     const state = this.#truth.next(machine.state, set, deleted);
-    await settle(
-      machine.db.transaction((tx) => {
-        for (const key of ['state', ...set]) tx.set(key, state.number);
-        tx.delete(deleted);
-      }),
-    );
+    const writing = machine.db.transaction((tx) => {
+      for (const key of ['state', ...set]) tx.set(key, state.number);
+      tx.delete(deleted);
+    });
+    const mayRefuse = (machine.isGuarded || machine.wasGuarded) && machine !== this.#owner;
+    const [outcome] = await settle(Promise.allSettled([writing]));
+    if (outcome.status === 'rejected') {
+      const { code, definite } = outcome.reason as DtpError;
+      if (!mayRefuse || !['backup-refused', 'unavailable', 'outcome-unknown'].includes(code)) throw outcome.reason;
+      this.#note(`${machine.name} cannot write state ${state.number}: ${code}`);
+      const found = this.#truth.identify(await settle(entriesOf(machine.db)));
+      assert.ok(found === machine.state || !definite, 'a refused write has taken effect');
+      this.#hold(machine, found);
+      return false;
+    }
     this.#hold(machine, state);
     machine.writes.push({ state, atMs: store.nowMs, version: (await settle(machine.db.entry('state'))).version });
     if (machine.isDrill) this.#drilled.add(state);
     this.#note(`${machine.name} writes state ${state.number}`);
+    return true;
   }
 
   async #work(): Promise<void> {
@@ -165,7 +193,10 @@ export class Life {
     this.#note(`${machine.name} is ${isKilled ? 'killed' : 'closed'}`);
     if (isKilled) return machine.host.crash();
     const isOwner = machine === this.#owner;
-    if (!(await machine.close()) || !isOwner) return;
+    const isStored = await machine.close();
+    const mayFail = !isOwner || this.#site.store.failureChance > 0 || this.#hasLostFile;
+    assert.ok(isStored || mayFail, 'close has given up although the store is only slow');
+    if (!isStored || !isOwner) return;
     await this.#expect(await this.#truth.restore(), machine.state, 'a close that resolved has lost writes');
   }
 
@@ -182,6 +213,7 @@ export class Life {
     const [fresh, owner] = [await this.#add().boot(), this.#owner];
     for (const each of this.#up) if (each !== owner) await this.#stop(each);
     if (owner && world.random.chance(0.5)) await this.#stop(owner);
+    fresh.isGuarded = true;
     const opening = this.#attempt(fresh.open(this.#settings));
     if (owner?.isUp) {
       await world.runFor(1_500);
@@ -208,7 +240,9 @@ export class Life {
   async #resume(machine: Application): Promise<void> {
     await machine.boot();
     machine.wasCutOff = false;
-    if (this.#site.world.random.chance(0.4))
+    machine.wasGuarded ||= machine.isGuarded;
+    machine.isGuarded = this.#site.world.random.chance(0.4);
+    if (machine.isGuarded)
       return void (await this.#started(machine, this.#attempt(machine.open({ ...this.#settings, waitMs: 4_000 }))));
     machine.protect(this.#settings);
     await this.#started(machine);
@@ -221,6 +255,7 @@ export class Life {
     const copy = this.#add();
     copy.host.disk.restore(original.host.disk.image());
     copy.isDrill = original.isDrill;
+    copy.wasGuarded = original.isGuarded || original.wasGuarded;
     await this.#resume(copy);
     if (!copy.isUp || !original.isUp || world.random.chance(0.4)) return;
     await this.#write(copy);
@@ -255,6 +290,72 @@ export class Life {
     this.#newest = this.#truth.states[0];
     if (isOwner) await this.#expect(await this.#truth.restore(), machine.state, 'a handover has not stored the state');
     machine.protect(this.#settings);
+  }
+
+  /** The owner gets no processor time. After a minute, a new machine can take its place. */
+  async #pause(): Promise<void> {
+    const { world, store } = this.#site;
+    const owner = this.#owner;
+    if (owner === undefined) return;
+    for (const each of this.#up) if (each !== owner) await this.#stop(each);
+    const fresh = world.random.chance(0.6) ? await this.#add().boot() : undefined;
+    const pauseMs = fresh ? 100_000 : world.random.pick([6_000, 20_000, 70_000]);
+    const untilMs = world.nowMs + pauseMs;
+    owner.host.process.pause(pauseMs);
+    if (fresh) {
+      owner.wasCutOff = fresh.isGuarded = true;
+      if (await this.#started(fresh, this.#attempt(fresh.open(this.#settings))))
+        if (world.random.chance(0.5)) await this.#write(fresh);
+    }
+    const isDisplaced = fresh?.isUp === true && fresh.continuous.stream !== undefined && world.nowMs < untilMs;
+    const isDown = !fresh && world.random.chance(0.4);
+    if (isDown) store.downFor.add(owner.name);
+    await world.runFor(Math.max(0, untilMs - world.nowMs));
+    // A store that is silent for some seconds counts as unreachable.
+    const [failureChance, delayMs] = [store.failureChance, store.delayMs];
+    let silent = 1;
+    if (isDisplaced)
+      Object.assign(store, { failureChance: 0, delayMs: () => (silent-- > 0 ? Infinity : delayMs() % 1_000 || 0) });
+    const isAcknowledged = await this.#write(owner);
+    Object.assign(store, { failureChance, delayMs });
+    store.downFor.clear();
+    assert.ok(!(isDisplaced && owner.isGuarded && isAcknowledged), 'a displaced owner has acknowledged a write');
+    if (isDisplaced) assert.equal(await this.#isFlushed(owner, 5_000), false, 'a displaced owner has flushed');
+  }
+
+  async #isFlushed({ db }: Application, timeoutMs: number): Promise<boolean> {
+    const [outcome] = await this.#site.settle(Promise.allSettled([db.flushBackup({ timeoutMs })]));
+    if (outcome.status === 'rejected' && !outcome.reason.code?.startsWith('backup-')) throw outcome.reason;
+    return outcome.status === 'fulfilled';
+  }
+
+  /** A payment, after which the machine may be lost at once. */
+  async #flush(): Promise<void> {
+    const { random } = this.#site.world;
+    if (this.#up.length === 0) return;
+    const machine = random.pick(this.#up);
+    const isOwner = machine === this.#owner;
+    if (!(await this.#write(machine))) return;
+    const isFlushed = await this.#isFlushed(machine, isOwner ? 60_000 : 4_000);
+    assert.ok(isFlushed || !isOwner, 'the owner cannot flush');
+    if (!isFlushed) return;
+    if (random.chance(0.5)) await this.#stop(machine, true);
+    await this.#expect(await this.#truth.restore(), machine.state, 'a flush that resolved has lost writes');
+  }
+
+  /** An upload takes longer than `close` waits for progress, and arrives while the next machine starts, or later. */
+  async #closeInHaste(): Promise<void> {
+    const { world, store } = this.#site;
+    const owner = this.#owner;
+    if (owner === undefined) return;
+    for (const each of this.#up) if (each !== owner) await this.#stop(each);
+    const untilMs = world.nowMs + 7_000 + world.random.below(1_500);
+    store.delayMs = ({ key }) => (key.endsWith('.changes') ? Math.max(0, untilMs - world.nowMs) : this.#usualDelayMs());
+    await this.#write(owner);
+    const isStored = await owner.close();
+    store.delayMs = this.#usualDelayMs;
+    if (isStored) await this.#expect(await this.#truth.restore(), owner.state, 'a close that resolved has lost writes');
+    await this.#deploy();
   }
 
   async #extraBackup(): Promise<void> {

@@ -37,7 +37,7 @@ export class Machine {
   job: Job;
   continuous: Continuous | undefined;
   readonly #site: Site;
-  /** The leases of this machine's earlier processes, which a new one knows to be dead. */
+  /** The process that holds each lease of this machine, or null if that has left the entry behind. */
   readonly #leases = new Map<string, unknown>();
   #runtime: ReturnType<Host['boot']>;
   #ended: AbortController;
@@ -60,6 +60,7 @@ export class Machine {
     Object.assign(runtime, {
       listen: (_url, ...rest) => listen(url, ...rest),
       dial: () => dial(url),
+      warn: (message) => this.#say(`warning: ${message}`),
       // An idle embedded node ticks rarely too.
       tickAfter: (ms, tick) => runtime.after(Math.max(ms, 400), tick),
     });
@@ -78,7 +79,8 @@ export class Machine {
     const [runtime, { store }] = [this.#runtime, this.#site];
     const lockWriter: TargetOptions['lockWriter'] = async (which, id) => {
       if (which === 'new') this.#leases.set(id, runtime);
-      return which === 'new' || (this.#leases.get(id) ?? runtime) !== runtime ? async () => {} : null;
+      else if (!this.#leases.has(id) || this.#leases.get(id) === runtime) return null;
+      return async (isEntryGone) => void (isEntryGone ? this.#leases.delete(id) : this.#leases.set(id, null));
     };
     const options = { signal, unencrypted: true, timing: runtime, lockWriter, encryption: () => undefined };
     return {
@@ -118,7 +120,7 @@ export class Machine {
 
   #withHooks(options: Partial<StartUpOptions>): StartUpOptions {
     const say = (message: unknown): void => this.#say(String(message));
-    return { onAlert: say, onError: say, onBackup() {}, onHealthy() {}, ...options };
+    return { onAlert: say, onError: say, onBackup() {}, onHealthy() {}, isEmbedded: true, ...options };
   }
 
   #say(message: string): void {

@@ -5,6 +5,8 @@ import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { addressOf, parseS3Url, urlOf } from '../../../client/backup/s3/address.ts';
 import { Bucket } from '../../../client/backup/s3/bucket.ts';
 import { lockWriter } from '../../../client/backup/s3/local-writers.ts';
+import { Pace } from '../../../client/backup/s3/pace.ts';
+import { Route } from '../../../client/backup/s3/route.ts';
 import { lockDirectory } from '../../../node/runtime/directory-lock.ts';
 import { failure, startProxy, type Reply } from '../../cluster/s3/proxy.ts';
 import { credentials } from '../../cluster/s3/seaweedfs.ts';
@@ -64,6 +66,32 @@ it('outlasts the 404 of a reverse proxy, and does not repeat a session token', a
   await expect(get()).rejects.toThrow('InvalidToken (<session token>)');
 });
 
+it('repeats a silent request after two seconds, and later if the store has been slow or the body is large', () => {
+  const pace = new Pace();
+  expect([pace.silenceMsMax(0, 0), pace.silenceMsMax(0, 2), pace.silenceMsMax(2e6, 0)]).toEqual([2_000, 8_000, 6_000]);
+  pace.answered('GET a', 0, 3_000);
+  expect(pace.silenceMsMax(0, 0)).toBe(6_000);
+  for (let count = 0; count < 5; count++) pace.answered('GET a', 0, 50);
+  expect(pace.silenceMsMax(0, 0)).toBe(2_000);
+});
+
+it('the first attempt of a request has the short limit, and only silence raises it', async () => {
+  const outcomes = [new Error('the connection has stalled'), 503, 200];
+  const exchange = vi.spyOn(Route.prototype, 'exchange').mockImplementation(async () => {
+    const outcome = outcomes.pop() ?? 200;
+    if (outcome instanceof Error) throw outcome;
+    return { status: outcome, headers: {}, body: Buffer.alloc(0) };
+  });
+  onTestFinished(() => exchange.mockRestore());
+  const bucket = new Bucket(
+    addressOf('b', { endpoint: 'http://store.invalid' }),
+    { credentials, proxy: false },
+    60_000,
+  );
+  for (const key of ['a', 'b']) await bucket.send('GET', key, { signal: new AbortController().signal });
+  expect(exchange.mock.calls.map(([, { timeout }]) => timeout)).toEqual([2_000, 2_000, 2_000, 4_000]);
+});
+
 it('a writer counts as dead only if it has left its own directory unlocked', async () => {
   const [dataDirectory, copy] = [1, 2].map(() => fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-')));
   onTestFinished(() => [dataDirectory, copy].forEach((each) => fs.rmSync(each, { recursive: true })));
@@ -73,7 +101,6 @@ it('a writer counts as dead only if it has left its own directory unlocked', asy
   for (const id of ['a', 'unknown']) expect(await lockWriter('dead', id, options)).toBeNull();
   expect(await lockWriter('dead', 'a', { ...options, dataDirectory: copy })).toBeNull();
   await (await options.lockDirectory.mock.results[0].value).release();
-  const unlock = await lockWriter('dead', 'a', options);
-  await unlock();
+  for (const isEntryGone of [false, true]) await (await lockWriter('dead', 'a', options))(isEntryGone);
   expect(fs.readdirSync(dataDirectory)).toEqual([]);
 });

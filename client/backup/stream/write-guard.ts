@@ -1,0 +1,87 @@
+/** Stops the writes of a database that `open` protects, once another database has taken its series over. */
+import { refusalIn } from '../../wire/messages/backup-records.ts';
+import type { RawCluster } from '../cluster.ts';
+import { TargetBusy } from '../fault.ts';
+import type { Target } from '../target.ts';
+import { NotOwner } from './ownership.ts';
+import { WritePermit } from './permit.ts';
+import { readRecords, tryRecord, type Records } from './records.ts';
+import { readStart, runPattern, runsIn, type RunStart } from './runs.ts';
+
+interface Successor {
+  readonly run: string;
+  readonly start: RunStart | null;
+  /** Of this database's last run. */
+  readonly epoch: number;
+}
+
+export class WriteGuard {
+  readonly #target: Target;
+  readonly #permit: WritePermit | undefined;
+  #isActive = false;
+
+  /** A permit needs the node's clock, and a file lock outlasts every pause. */
+  constructor(target: Target, isEmbedded: boolean) {
+    this.#target = target;
+    this.#permit = isEmbedded && target.remote !== null ? new WritePermit(target) : undefined;
+  }
+
+  /** Set while the node depends on it. */
+  get permit(): WritePermit | undefined {
+    return this.#isActive ? this.#permit : undefined;
+  }
+
+  /** The application begins to use the database. */
+  start(): void {
+    if (!this.#isActive) this.#permit?.extend();
+    this.#isActive = true;
+  }
+
+  stop(): void {
+    this.#isActive = false;
+  }
+
+  /** The database has the lock and may own the series. That also ends the refusal of a series that it had before. */
+  async onOwner(cluster: RawCluster, { all }: Records): Promise<void> {
+    this.start();
+    if (this.#permit !== undefined) this.#permit.isContested = false;
+    for (const { name, refusal } of all)
+      if (refusal && name !== this.#target.name) await tryRecord(cluster, { name, refusal: null });
+  }
+
+  /** After an attempt to write to the series has failed with `error`. Resolves to a refusal that it has just recorded. */
+  async review(cluster: RawCluster, { all, facts }: Records, error: unknown): Promise<NotOwner | undefined> {
+    if (!this.#isActive || !(error instanceof TargetBusy || error instanceof NotOwner)) return undefined;
+    const { name, path } = this.#target;
+    const own = all.filter((each) => each.name === name);
+    const isOwnLock = error instanceof TargetBusy && error.holders.some((id) => id === own[0]?.lease);
+    if (this.#permit !== undefined) this.#permit.isContested = !isOwnLock;
+    if (isOwnLock || refusalIn(own) !== undefined) return undefined;
+    const successor = facts.get(name)?.positions === undefined ? null : await this.#successor(cluster);
+    // The series was never this database's, or an operator has decided that it belongs to another one.
+    if (successor === null ? error instanceof NotOwner : successor.start?.isHandover === true) this.stop();
+    if (successor === null || !this.#isActive) return undefined;
+    this.#permit?.revoke();
+    const message =
+      `This database refuses writes, because a database on ${successor.start?.host ?? 'another machine'} has taken ` +
+      `${path.slice(-500)} over, in run ${parseInt(successor.run)}. Stop this application, or start it in an empty directory. ` +
+      'To go on with this database instead, stop the other one and run dtp backup with --take-over.';
+    const isRecorded = await tryRecord(cluster, { name, refusal: { epoch: successor.epoch, message } });
+    return isRecorded ? new NotOwner('other', message) : undefined;
+  }
+
+  /** The first run after this database's last one, unless the newest run is its own. */
+  async #successor(cluster: RawCluster): Promise<Successor | null> {
+    const series = this.#target.folder();
+    const runs = (await runsIn(series).names()).filter((name) => runPattern.test(name)).sort();
+    // Read after the store, because a writer records its position before it creates its run.
+    const { positions, facts, line } = await readRecords(cluster, (await cluster.origin()).line);
+    const [newest, last] = [runs.at(-1), runs.findLastIndex((name) => positions.some(({ run }) => run === name))];
+    if (newest === undefined || last === runs.length - 1) return null;
+    const run = runs[last + 1] as string;
+    const start = await readStart(series, run);
+    // With a full disk, this database may have begun a run without a position.
+    if (start?.isRecorded === false && start.line === line && run === newest) return null;
+    return { run, start, epoch: facts.get(this.#target.name)?.epoch ?? 0 };
+  }
+}

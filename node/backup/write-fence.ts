@@ -1,0 +1,115 @@
+/**
+ * Keeps a database from acknowledging writes that no restore will have, because another machine has taken its backup
+ * series over (docs/how-backups-work.md). The node does this, so that it holds for every process.
+ */
+import type { Clock } from '../../client/wire/environment.ts';
+import { refusalIn } from '../../client/wire/messages/backup-records.ts';
+import { addNames, fieldsOf } from '../../client/wire/messages/fields.ts';
+import { Tag, type Message } from '../../client/wire/messages/messages.ts';
+import type { BackupRecord, StreamReport } from '../../client/wire/messages/survey.ts';
+import { parseBody } from '../commit/body.ts';
+import type { Topology } from '../membership/topology.ts';
+
+export interface WriteFenceOptions {
+  readonly machineClock: Clock;
+  readonly topology: Pick<Topology, 'partitionOf'>;
+}
+
+interface Deadline {
+  readonly sender: string | undefined;
+  /** The monotonic clock stands still while a machine is suspended, so the time of day counts too. */
+  readonly monotonicMs: number;
+  readonly wallMs: number;
+  /** For how long this node has been running since the deadline, without a report. */
+  unheardMs: number;
+}
+
+/** A process that is asking the store reports twice a second. After this time, none is left that could ask. */
+const unheardMsMax = 4_000;
+/** A longer time between two ticks is a pause of this node, in which it could hear no report. */
+const tickMsMax = 1_000;
+const asking =
+  'the database cannot confirm that it still owns its backup series. It was paused, or another process has the lock';
+const otherWrites: ReadonlySet<Tag> = new Set([Tag.setAccess, Tag.ledgerAdd, Tag.ledgerRedact]);
+
+export class WriteFence {
+  readonly #options: WriteFenceOptions;
+  /** By the name of the target. They are not stored, because a directory without a running backup needs none. */
+  readonly #deadlines = new Map<string, Deadline>();
+  #refusal: string | undefined;
+  /** The acknowledgements of commits that were under way when a permit ended. */
+  #held: (() => void)[] = [];
+  #tickedAtMs: number;
+
+  constructor(options: WriteFenceOptions) {
+    this.#options = options;
+    this.#tickedAtMs = options.machineClock.monotonicMs();
+  }
+
+  /** A report without a permit withdraws that of its sender. */
+  renew(name: string, report: StreamReport | null): void {
+    const { permit, sender } = report ?? {};
+    if (permit !== undefined) {
+      const monotonicMs = this.#options.machineClock.monotonicMs() + permit.forMs;
+      this.#deadlines.set(name, { sender, monotonicMs, wallMs: permit.untilMs, unheardMs: 0 });
+    } else if (this.#deadlines.get(name)?.sender === sender) this.#deadlines.delete(name);
+    this.#release();
+  }
+
+  adopt(records: readonly BackupRecord[]): void {
+    this.#refusal = refusalIn(records);
+    this.#release();
+  }
+
+  /** Clients repeat a write that is `unavailable` until its deadline. */
+  refusalOf(message: Message): Message | null {
+    if (this.#refusal === undefined && this.#deadlines.size === 0) return null;
+    if (message[0] !== Tag.commit && !otherWrites.has(message[0])) return null;
+    if ((this.#refusal === undefined && !this.#isUnconfirmed) || this.#onlyReads(message)) return null;
+    const request = message[1] as number;
+    if (this.#refusal === undefined) return [Tag.failed, request, 'unavailable', asking];
+    return addNames<Message>([Tag.failed, request, 'backup-refused', this.#refusal], { reason: 'not-owner' });
+  }
+
+  /** Whether a response must not be sent now. If so, it or its replacement goes to `client` later. */
+  withholds(response: Message, client: { send(message: Message): void }): boolean {
+    // A transaction that only reads has the version 0.
+    if (response[0] !== Tag.committed || response[2] === 0) return false;
+    if (this.#refusal !== undefined) client.send([Tag.failed, response[1], 'outcome-unknown', this.#refusal]);
+    else if (this.#isUnconfirmed) this.#held.push(() => client.send(response));
+    else return false;
+    return true;
+  }
+
+  tick(): void {
+    const nowMs = this.#options.machineClock.monotonicMs();
+    const runningMs = Math.min(tickMsMax, nowMs - this.#tickedAtMs);
+    this.#tickedAtMs = nowMs;
+    for (const [name, deadline] of this.#deadlines)
+      if (this.#hasPassed(deadline) && (deadline.unheardMs += runningMs) > unheardMsMax) this.#deadlines.delete(name);
+    this.#release();
+  }
+
+  get #isUnconfirmed(): boolean {
+    for (const deadline of this.#deadlines.values()) if (this.#hasPassed(deadline)) return true;
+    return false;
+  }
+
+  #hasPassed({ monotonicMs, wallMs }: Deadline): boolean {
+    const { machineClock } = this.#options;
+    return machineClock.monotonicMs() >= monotonicMs || machineClock.wallMs() >= wallMs;
+  }
+
+  #onlyReads(message: Message): boolean {
+    if (message[0] !== Tag.commit) return false;
+    const { body, operations } = fieldsOf(message);
+    return operations === null && parseBody(body, this.#options.topology.partitionOf).writeKeys.length === 0;
+  }
+
+  #release(): void {
+    if (this.#held.length === 0 || (this.#refusal === undefined && this.#isUnconfirmed)) return;
+    const held = this.#held;
+    this.#held = [];
+    for (const send of held) send();
+  }
+}

@@ -1,0 +1,129 @@
+/** `close` and `flushBackup` against a store that is slow, silent or failing, in virtual time. */
+import { createHash } from 'node:crypto';
+import { beforeAll, expect, it } from 'vitest';
+import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
+import { queue } from '../../../client/index.ts';
+import { useVirtualTime } from './machine.ts';
+import { production } from './production.ts';
+
+beforeAll(useVirtualTime);
+
+const isSegment = ({ method, key }): boolean => method === 'PUT' && key.endsWith('.changes');
+
+it.each([
+  [undefined, true],
+  [10_000, false],
+])('with closeTimeoutMs %s, a backlog of 20 s is stored: %s', async (closeTimeoutMs, isStored) => {
+  const { world, store, owner, settle, values } = await production({ segmentBytes: 1, closeTimeoutMs });
+  store.delayMs = (request) => (isSegment(request) ? 1_900 : 0);
+  // Each fills a page of changes, and so a file.
+  for (let count = 0; count < 11; count++) await settle(owner.db.set(['k', count], Buffer.alloc(300_000)));
+  const beganMs = world.nowMs;
+  expect(await owner.close()).toBe(isStored);
+  expect(world.nowMs - beganMs).toBeGreaterThan(10_000);
+  expect((await values()).length === 12).toBe(isStored);
+});
+
+it('waits for one large file on a slow link', async () => {
+  const { store, owner, settle, values } = await production();
+  store.delayMs = ({ bytes }) => bytes / 120;
+  const noise = (key: string) => createHash('shake256', { outputLength: 450_000 }).update(key).digest();
+  await settle(owner.db.transaction((tx) => ['b', 'c'].forEach((key) => tx.set(key, noise(key)))));
+  expect(await owner.close()).toBe(true);
+  expect(await values()).toHaveLength(3);
+});
+
+it('repeats any one request of close that gets no answer, and the next machine does not wait', async () => {
+  for (let [silent, sent] = [0, 1]; silent < sent; silent++) {
+    const { world, store, owner, boot, settle } = await production();
+    sent = 0;
+    store.delayMs = () => (sent++ === silent ? Infinity : 0);
+    await settle(owner.db.set('a', 2));
+    const beganMs = world.nowMs;
+    expect(await owner.close()).toBe(true);
+    expect(world.nowMs - beganMs).toBeLessThan(3_500);
+    store.delayMs = () => 0;
+    const fresh = await boot('fresh');
+    await settle(fresh.open({ waitMs: 0 }));
+    expect(await settle(fresh.db.get('a'))).toBe(2);
+  }
+});
+
+it('gives up within ten seconds if the store is down, and the same directory then starts at once', async () => {
+  const { world, store, owner, settle, values } = await production();
+  store.downFor.add('all');
+  await settle(owner.db.set('a', 2));
+  const beganMs = world.nowMs;
+  expect(await owner.close()).toBe(false);
+  expect(world.nowMs - beganMs).toBeLessThan(10_000);
+  store.downFor.clear();
+  await settle((await owner.boot()).open({ waitMs: 0 }));
+  expect(await values()).toEqual([2]);
+});
+
+it('an upload that arrives after close has given up does not lock the next machine out', async () => {
+  const { world, store, owner, boot, settle, values } = await production({ closeTimeoutMs: 1_000 });
+  const fresh = await boot('fresh');
+  store.delayMs = (request) => (request.machine === 'owner' && isSegment(request) ? 8_000 : 0);
+  await settle(owner.db.set('a', 2));
+  expect(await owner.close()).toBe(false);
+  await settle(restoreFrom(fresh.raw, fresh.job.target, {}));
+  await world.runFor(8_000);
+  expect([...store.disk.files.keys()].filter((key) => /runs.*changes$/.test(key))).toHaveLength(1);
+  await settle(fresh.open({ waitMs: 0 }));
+  await settle(fresh.db.set('b', 3).then(() => fresh.db.flushBackup()));
+  expect(await values()).toEqual([1, 3]);
+});
+
+it('flushBackup does not wait for the interval, and concurrent calls share their uploads', async () => {
+  const { world, store, owner, settle, values } = await production({ intervalMs: 600_000 });
+  await world.runFor(2_000);
+  const [beganMs, before] = [world.nowMs, store.requests.length];
+  const pay = (id: number) => owner.db.set(['paid', id], id).then(() => owner.db.flushBackup());
+  await settle(Promise.all(Array.from({ length: 200 }, (_, id) => pay(id))));
+  expect(world.nowMs - beganMs).toBeLessThan(500);
+  expect(await values()).toHaveLength(201);
+  const sent = store.requests.length;
+  expect(store.requests.slice(before).filter(isSegment).length).toBeLessThanOrEqual(3);
+  await settle(owner.db.flushBackup());
+  expect(store.requests).toHaveLength(sent);
+});
+
+it('flushBackup rejects while the store is down, and resolves when it is back', async () => {
+  const { world, store, owner, settle, values } = await production();
+  store.downFor.add('all');
+  await settle(owner.db.set('a', 2));
+  const [patient, cancelling] = [owner.db.flushBackup(), new AbortController()];
+  const notStored = { code: 'backup-unavailable', details: { reason: 'not-stored' } };
+  await expect(settle(owner.db.flushBackup({ timeoutMs: 8_000 }))).rejects.toMatchObject(notStored);
+  world.after(100, () => cancelling.abort());
+  await expect(settle(owner.db.flushBackup({ signal: cancelling.signal }))).rejects.toMatchObject({
+    code: 'cancelled',
+  });
+  store.downFor.clear();
+  await settle(patient);
+  expect(await values()).toEqual([2]);
+});
+
+it('flushBackup rejects at once without a backup, and in a drill', async () => {
+  const { boot, settle } = await production();
+  const { db, raw, job } = await boot('other');
+  await expect(settle(db.flushBackup())).rejects.toMatchObject({ details: { reason: 'no-backup' } });
+  await settle(restoreFrom(raw, job.target, { drill: true }));
+  await expect(settle(db.flushBackup())).rejects.toMatchObject({ details: { reason: 'drill' } });
+});
+
+it('an idle worker causes no uploads, and its unfinished job runs again after a restore', async () => {
+  const { world, store, owner, boot, settle } = await production();
+  const jobs = queue('jobs');
+  await settle(owner.db.enqueue(jobs, 'first'));
+  owner.db.work(jobs, () => new Promise(() => {}), { concurrency: 2 });
+  await world.runFor(5_000);
+  store.requests.length = 0;
+  await world.runFor(45_000);
+  expect(store.requests.map(({ key }) => key)).toEqual([expect.stringContaining('.owner/')]);
+  await owner.close();
+  const fresh = await boot('fresh');
+  await settle(fresh.open());
+  expect(await settle(new Promise((ran) => fresh.db.work(jobs, ({ message }) => ran(message))))).toBe('first');
+});
