@@ -2,7 +2,8 @@
  * A private PostgreSQL and a private MariaDB on free ports, with default durability, for benchmarks and tests.
  * If DTP_CLUSTER_MYSQLD is the path of MySQL's `mysqld`, that server takes the place of MariaDB.
  */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { createConnection, createPool, type Pool, type PoolOptions } from 'mysql2/promise';
 import pg from 'pg';
@@ -14,6 +15,14 @@ export type SqlServer = 'postgres' | 'mariadb';
 export interface SqlPorts {
   readonly postgres: number;
   readonly mariadb: number;
+}
+
+export interface TestServerOptions {
+  /** By default both. */
+  readonly only?: SqlServer;
+  /** False leaves PostgreSQL's default, which allows no prepared transactions. */
+  readonly prepares?: boolean;
+  readonly mariadbOptions?: readonly string[];
 }
 
 export const mysqld = process.env['DTP_CLUSTER_MYSQLD'] || undefined;
@@ -40,16 +49,58 @@ export function mariadbPool({ mariadb: port }: SqlPorts, options: PoolOptions = 
   return createPool({ host, port, user: 'root', database: 'shop', ...options });
 }
 
+function fromScratch(_server: string, _data: string, initialize: () => void): void {
+  initialize();
+}
+
+/** Initializing a data directory takes seconds, so the first one of each server version is kept and copied. */
+function fromTemplate(server: string, data: string, initialize: () => void): void {
+  const name = createHash('sha256')
+    .update(`${versionOf(server)} ${process.getuid?.()}`)
+    .digest('hex')
+    .slice(0, 16);
+  const template = path.resolve('dist', 'sql-templates', name);
+  const copy = (from: string, to: string): void => runOnce('cp', ['-a', from, to], { cwd: process.cwd() });
+  if (existsSync(template)) return copy(template, data);
+  initialize();
+  const unfinished = `${template}.${process.pid}`;
+  mkdirSync(path.dirname(template), { recursive: true });
+  copy(data, unfinished);
+  try {
+    renameSync(unfinished, template);
+  } catch (error) {
+    rmSync(unfinished, { recursive: true });
+    // Another process was first.
+    if (!existsSync(template)) throw error;
+  }
+}
+
 export class SqlServers {
   readonly ports: SqlPorts;
   readonly #servers = new Servers('sql');
 
-  static async start(mariadbOptions: readonly string[] = []): Promise<SqlServers> {
+  static start(): Promise<SqlServers> {
+    return SqlServers.#start(async (servers) => {
+      await servers.#startPostgres([]);
+      await servers.#startMariadb([]);
+    });
+  }
+
+  /** Starts faster, and does not flush. The data still survives a killed process. */
+  static startForTests({ only, prepares = true, mariadbOptions = [] }: TestServerOptions = {}): Promise<SqlServers> {
+    const postgresOptions = ['-F', ...(prepares ? ['-c', 'max_prepared_transactions=100'] : [])];
+    const lean = ['--loose-debug-no-sync', '--innodb-buffer-pool-size=32M', ...mariadbOptions];
+    return SqlServers.#start(async (servers) => {
+      if (only !== 'mariadb') await servers.#startPostgres(postgresOptions, fromTemplate);
+      if (only !== 'postgres') await servers.#startMariadb(lean, fromTemplate);
+    });
+  }
+
+  static async #start(startAll: (servers: SqlServers) => Promise<void>): Promise<SqlServers> {
     const [postgres = 0, mariadb = 0] = await freePorts(2);
     const servers = new SqlServers({ postgres, mariadb });
     try {
-      await servers.#startPostgres();
-      await servers.#startMariadb(mariadbOptions);
+      await startAll(servers);
       return servers;
     } catch (error) {
       await servers.stop();
@@ -85,13 +136,15 @@ export class SqlServers {
     return this.#servers.stop();
   }
 
-  async #startPostgres(): Promise<void> {
+  async #startPostgres(serverOptions: readonly string[], create = fromScratch): Promise<void> {
     const cwd = this.#servers.makeDirectory('postgres', true);
     const data = path.join(cwd, 'data');
     const options = ['-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--no-locale', '--no-sync'];
-    runOnce(program('initdb'), ['-D', data, ...options], { cwd, unprivileged: true });
+    create(program('postgres'), data, () =>
+      runOnce(program('initdb'), ['-D', data, ...options], { cwd, unprivileged: true }),
+    );
     const port = this.ports.postgres;
-    const args = ['-D', data, '-p', String(port), '-k', cwd, '-h', host];
+    const args = ['-D', data, '-p', String(port), '-k', cwd, '-h', host, ...serverOptions];
     await this.#servers.start([{ id: 'postgres', port, program: program('postgres'), args, unprivileged: true }]);
     await untilServes(() => this.#execute('postgres', 'SELECT 1'));
   }
@@ -124,13 +177,15 @@ export class SqlServers {
     return port;
   }
 
-  async #startMariadb(options: readonly string[]): Promise<void> {
+  async #startMariadb(options: readonly string[], create = fromScratch): Promise<void> {
     const cwd = this.#servers.makeDirectory('mariadb', true);
     const common = ['--no-defaults', `--datadir=${path.join(cwd, 'data')}`, '--loose-innodb-log-file-size=32M'];
     const setUp = ['--auth-root-authentication-method=normal', '--skip-test-db', '--skip-name-resolve'];
-    if (mysqld === undefined)
-      runOnce(program('mariadb-install-db'), [...common, ...setUp], { cwd, unprivileged: true });
-    else runOnce(mysqld, [...common, '--initialize-insecure'], { cwd, unprivileged: true });
+    create(mysqld ?? program('mariadbd'), path.join(cwd, 'data'), () => {
+      if (mysqld === undefined)
+        runOnce(program('mariadb-install-db'), [...common, ...setUp], { cwd, unprivileged: true });
+      else runOnce(mysqld, [...common, '--initialize-insecure'], { cwd, unprivileged: true });
+    });
     const port = this.ports.mariadb;
     const socket = `--socket=${path.join(cwd, 'socket')}`;
     const args = [...common, `--port=${port}`, `--bind-address=${host}`, socket, ...options];

@@ -46,8 +46,7 @@ const poolWarnings = () => warnings.filter((text) => text.includes('also used th
 
 beforeAll(async () => {
   process.on('warning', ({ message }) => warnings.push(message));
-  servers = await SqlServers.start();
-  await servers.allowPreparedTransactions();
+  servers = await SqlServers.startForTests();
   bouncerPort = await servers.startPgBouncer('postgres', 10);
   db = await open(directory, { timeoutMs: 60_000 });
   pools.push((admin.postgres = postgresPool(servers.ports)), (admin.mysql = mariadbPool(servers.ports)));

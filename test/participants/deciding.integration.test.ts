@@ -33,7 +33,7 @@ async function conformance(place: Place): Promise<string[]> {
 
 describe('PostgreSQL', () => {
   let servers: SqlServers;
-  beforeAll(async () => void (servers = await SqlServers.start()));
+  beforeAll(async () => void (servers = await SqlServers.startForTests({ only: 'postgres', prepares: false })));
   afterAll(() => servers?.stop());
 
   async function setUp() {

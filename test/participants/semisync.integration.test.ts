@@ -6,7 +6,10 @@ import { mysql } from '../../client/participants/mysql.ts';
 import { eventually } from '../cluster/harness.ts';
 
 it('commits no key after an abandoned wait for the replica, and warns of asynchronous replication', async () => {
-  const servers = await SqlServers.start(['--log-bin=log', '--server-id=1']);
+  const servers = await SqlServers.startForTests({
+    only: 'mariadb',
+    mariadbOptions: ['--log-bin=log', '--server-id=1'],
+  });
   onTestFinished(() => servers.stop());
   const [db, pool] = [await open(':memory:', { timeoutMs: 60_000 }), mariadbPool(servers.ports)];
   onTestFinished(() => db.close().then(() => pool.end()));

@@ -54,8 +54,7 @@ async function strand(participant, { isConnected = false } = {}) {
 }
 
 beforeAll(async () => {
-  servers = await SqlServers.start();
-  await servers.allowPreparedTransactions();
+  servers = await SqlServers.startForTests();
   for (const kind of [pg, maria]) {
     kind.admin = kind.pool();
     await kind.rows('CREATE TABLE counters (id int PRIMARY KEY, n int)');

@@ -61,7 +61,7 @@ function barrier(count) {
 }
 
 beforeAll(async () => {
-  servers = await SqlServers.start();
+  servers = await SqlServers.startForTests({ prepares: false });
   db = await open(directory, { timeoutMs: 60_000 });
   errorWithDefaults = await run(participantOf('postgres'), () => {}).catch((error) => error);
   await servers.allowPreparedTransactions();
@@ -224,9 +224,11 @@ describe.each(Object.entries(kinds))('%s', (name, kind) => {
   });
 
   it('names an exhausted pool', async () => {
-    const option = name === 'postgres' ? { connectionTimeoutMillis: 5_000 } : { waitForConnections: false };
+    const option = name === 'postgres' ? {} : { waitForConnections: false };
     const pool = poolOf(name, { size: 1, ...option });
     const taken = await (name === 'postgres' ? pool.connect() : pool.getConnection());
+    // Only now, because it also limits the time for connecting.
+    if (name === 'postgres') pool.options.connectionTimeoutMillis = 1;
     await expect(run(kind.make(pool, { name }), () => {})).rejects.toThrow(/no free connection in time \(\w+ is 1\)/);
     taken.release();
   });
