@@ -161,7 +161,9 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
       }
       if (!this.#isCopy(origin, await connection.currentInstance?.(origin.identity as string))) return 'rollback';
       const problem = `it leads to a copy of the database in which branch ${branch} began, and a copy cannot prove a rollback.`;
-      throw participantError('not-ready', this.name, problem, 'Check the address, and recover with the original.');
+      const advice =
+        'If the address is wrong, recover with the original. If the server was upgraded, see dtp participants.';
+      throw participantError('not-ready', this.name, problem, advice);
     });
   }
 

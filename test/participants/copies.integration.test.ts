@@ -1,7 +1,7 @@
 /** Recovery through copies and standbys of real databases, also beside a process of 0.4.0. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { realpathSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { freePorts } from '../../bench/free-ports.ts';
@@ -67,6 +67,8 @@ async function startPostgres(source, ...backupOptions) {
   return {
     pool,
     rows,
+    data,
+    args,
     flags: ['-h', '127.0.0.1', '-p', String(port), '-U', 'postgres'],
     billing: postgres(pool(), deciding),
   };
@@ -210,6 +212,48 @@ describe('PostgreSQL, for a user without special rights', () => {
     await call;
     expect(await db.get('paid')).toBe(true);
   });
+});
+
+it('after pg_upgrade, the procedure of the manual frees all keys', async () => {
+  const [db, server] = [await opened(), await startPostgres()];
+  const billing = postgres(server.pool({ user: 'postgres' }), deciding);
+  await leaveUndecided(db, billing, 'paid', 'commit');
+  const branch = await leaveUndecided(db, billing, 'declined', 'rollback');
+  tool('pg_ctl', '-D', server.data, '-m', 'fast', 'stop');
+  const [data, port] = [path.join(servers.makeDirectory('upgraded', true), 'data'), server.flags[3]];
+  tool('initdb', '-D', data, '-U', 'postgres', '-A', 'trust', '--no-sync');
+  const binaries = path.dirname(realpathSync(program('pg_upgrade')));
+  tool(
+    'pg_upgrade',
+    '-b',
+    binaries,
+    '-d',
+    server.data,
+    '-D',
+    data,
+    '-U',
+    'postgres',
+    '-p',
+    port,
+    '-P',
+    port,
+    '--link',
+    '--no-sync',
+  );
+  const args = server.args.with(1, data);
+  await servers.start([{ id: 'upgraded', port: Number(port), program: program('postgres'), args, unprivileged: true }]);
+  await untilServes(() => server.rows('SELECT'));
+
+  expect(await db.participants.recover(billing)).toMatchObject({
+    finished: [{ decision: 'commit' }],
+    open: [{ branch, state: 'other-database', reason: expect.stringMatching(/pg_upgrade.*--rollback/) }],
+  });
+  await db.participants.decide(branch, 'rollback');
+  expect(await db.getMany(['paid', 'declined'])).toEqual([true, undefined]);
+  await db.participants.forget(billing, branch);
+  expect(await db.participants.recover(billing)).toMatchObject({ open: [], failures: [] });
+  await leaveUndecided(db, billing, 'later', 'rollback');
+  expect(await db.participants.recover(billing)).toMatchObject({ open: [], finished: [{ decision: 'rollback' }] });
 });
 
 describe('SQLite', () => {

@@ -54,7 +54,9 @@ const byHand = 'If its database is lost, decide it with dtp participants --commi
 const awaitingAnswer: readonly BranchState[] = ['deciding', 'committing', 'aborting'];
 const inCopy = [
   'other-database',
-  'The participant leads to a copy of the database in which it began. Check the address, and recover with the original.',
+  'The participant leads to a copy of the database in which it began. Check the address, and recover with the original. ' +
+    'If this is the original after an upgrade with pg_upgrade, do not start the old server. ' +
+    'Run dtp participants --recover, and then --rollback and --forget for each branch that remains.',
 ] as const;
 const completion =
   'See its writes with dtp participants --show, and make them with --commit or drop them with --forget.';
