@@ -1,11 +1,11 @@
 /**
  * Above read committed, a branch has one snapshot. On a pool, each transaction would get a new one. So a statement of a nested
- * transaction is made to read current rows, or is refused.
+ * transaction is made to read current rows, or may run only while the snapshot is still current. An ORM's own nested transactions are
+ * not affected, because they share a snapshot anyway.
  */
 import { IndirectUse, type Definition } from './indirect-use.ts';
-import { probeMark } from './lender.ts';
 import type { Guard } from './sql-driver.ts';
-import { takesLock, traitsOf, type Traits } from './statement-traits.ts';
+import type { Traits } from './statement-traits.ts';
 
 export const hasSnapshot = (level: string | undefined): boolean =>
   level === 'repeatable read' || level === 'serializable';
@@ -13,15 +13,33 @@ export const hasSnapshot = (level: string | undefined): boolean =>
 /** An upsert that meets a newer row fails with a serialization error, so it does not depend on the snapshot. */
 const usesRows = /\b(?:select|perform|(?<!do )update|delete|merge)\b|^table\b/;
 
+const problem = 'a statement expects current rows, but would read the older snapshot of the joined transaction.';
+const advice =
+  "Create the participant with isolation: 'read committed', or accept one snapshot with sharedSnapshot: true.";
+
+const warned = new WeakSet<object>();
+
+/** A program that works on a quiet test server may fail under load. */
+function warnOnce(host: SnapshotHost): void {
+  const risk =
+    'A nested transaction expects a new snapshot, so it fails if others keep committing after the first query.';
+  if (!warned.has(host.owner)) host.warn(`${risk} ${advice}`);
+  warned.add(host.owner);
+}
+
 export interface SnapshotHost {
   /** The application accepts one snapshot for the whole branch. */
   readonly sharedSnapshot: boolean;
   /** The names are in lower case. For `snapshot`, it may omit what never reads the snapshot. */
   definitions(names: readonly string[], purpose: 'overlap' | 'snapshot'): Promise<readonly Definition[]>;
-  /** For a server that takes the snapshot at the start: begins the branch again. Precondition: it has run no statement. */
-  readonly restart?: (() => Promise<void>) | undefined;
+  takesSnapshot(text: string): boolean;
+  /** Whether no other transaction has committed since the snapshot. Undefined if the server cannot tell. */
+  isSnapshotCurrent(): Promise<boolean | undefined>;
+  /** What the branches of one participant share. */
+  readonly owner: object;
+  warn(message: string): void;
   /** For a server whose writes and locking reads ignore the snapshot: the query as such a read, if it can be one. */
-  asCurrentRead?(text: string): string | undefined;
+  asCurrentRead?(text: string, traits: Traits): string | undefined;
 }
 
 export class FreshReads {
@@ -43,21 +61,12 @@ export class FreshReads {
     return this.#isFixed && hasSnapshot(level) && !locksAllReads && !this.#host.sharedSnapshot;
   }
 
-  /** Precondition: the branch has no savepoint. */
-  async renew(level: string): Promise<void> {
-    if (!this.#isFixed && hasSnapshot(level) && !this.#host.sharedSnapshot) await this.#host.restart?.();
-  }
-
   note(text: string): void {
-    if (text.endsWith(probeMark)) return;
-    if (this.#host.asCurrentRead === undefined) this.#isFixed = true;
-    if (this.#isFixed || !/\b(?:select|call)\b/i.test(text)) return;
-    const traits = traitsOf(text);
-    this.#isFixed = traits.tables === null ? !takesLock(traits) : traits.tables.length > 0;
+    this.#isFixed ||= this.#host.takesSnapshot(text);
   }
 
-  /** The text to send for a statement that must not read the snapshot. */
-  async withoutSnapshot(text: string, traits: Traits): Promise<string> {
+  /** The text to send for a statement that must not read an outdated snapshot. `onCurrent`: the snapshot has proved current. */
+  async withoutSnapshot(text: string, traits: Traits, onCurrent: () => void): Promise<string> {
     const host = this.#host;
     const isQuery = traits.kind === 'read' || traits.kind === 'lock';
     if (host.asCurrentRead !== undefined && !isQuery && !traits.words.startsWith('call')) return text;
@@ -67,11 +76,15 @@ export class FreshReads {
       effect.tables === null ? effect !== traits : effect.tables.length > 0 && pattern.test(effect.words),
     );
     if (reads.length === 0) return text;
-    const current = reads.some(({ isInCode }) => isInCode) ? undefined : host.asCurrentRead?.(text);
+    const current = reads.some(({ isInCode }) => isInCode) ? undefined : host.asCurrentRead?.(text, traits);
     if (current !== undefined) return current;
-    throw this.#guard.refuse(
-      'a statement expects current rows, but would read the older snapshot of the joined transaction.',
-      "Create the participant with isolation: 'read committed', or accept one snapshot with sharedSnapshot: true.",
-    );
+    const isCurrent = await host.isSnapshotCurrent();
+    if (isCurrent === true) {
+      warnOnce(host);
+      onCurrent();
+      return text;
+    }
+    if (isCurrent === false) this.#guard.retryAtFirst?.(problem, advice);
+    throw this.#guard.refuse(problem, advice);
   }
 }

@@ -4,8 +4,8 @@ import type { Pool as CallbackPool } from 'mysql2';
 import type { PoolConnection, QueryOptions } from 'mysql2/promise';
 import { DtpError } from '../wire/errors.ts';
 import { lending, type Lender } from './lender.ts';
-import { selectDefinitions, withSharedLocks } from './mysql-reads.ts';
-import { Savepoints, type Borrower, type Isolation, type SavepointHost } from './savepoints.ts';
+import { MysqlScopes, rowsIn, type MysqlBranch } from './mysql-scopes.ts';
+import { Savepoints, type Borrower } from './savepoints.ts';
 import type { Guard } from './sql-driver.ts';
 
 /** It has the type of a pool's connection, for libraries. It supports `query` and `execute`, also with callbacks, and escaping. */
@@ -36,51 +36,21 @@ function commandIn(text: unknown): string {
     .toLowerCase();
 }
 
-function hostOn(
-  connection: PoolConnection,
-  { isolation, sharedSnapshot = false }: Isolation,
-): SavepointHost<unknown[]> {
-  const rowsOf = async <Row>(sql: string): Promise<Row[]> => {
-    const [rows] = await connection.query({
-      sql,
-      rowsAsArray: true,
-      nestTables: false,
-      typeCast: (field) => field.string('utf8'),
-    });
-    return rows as Row[];
-  };
-  return {
-    sharedSnapshot,
-    asCurrentRead: withSharedLocks,
-    definitions: (names, purpose) => rowsOf(selectDefinitions(connection.escape(names), purpose === 'overlap')),
-    async isolation() {
-      if (isolation !== undefined) return isolation;
-      const sql = "SHOW SESSION VARIABLES WHERE Variable_name IN ('transaction_isolation', 'tx_isolation')";
-      return String((await rowsOf<string[]>(sql))[0]?.[1])
-        .toLowerCase()
-        .replace('-', ' ');
-    },
-    async open(savepoint) {
-      await connection.query(`SAVEPOINT ${savepoint}`);
-      return {
-        commit: async (isLast) => !isLast || connection.query(`RELEASE SAVEPOINT ${savepoint}`).then(() => true),
-        rollBack: () => connection.query(`ROLLBACK TO SAVEPOINT ${savepoint}`),
-      };
-    },
-    resultOf: () => [
-      { fieldCount: 0, affectedRows: 0, insertId: 0, info: '', serverStatus: 3, warningStatus: 0, changedRows: 0 },
-      undefined,
-    ],
-  };
-}
-
 class JoinedConnection {
   readonly #connection: PoolConnection;
   readonly #guard: Guard;
   readonly #savepoints: Savepoints<unknown[]>;
   readonly #borrower: Borrower;
+  readonly #isOfOrm: boolean;
 
-  constructor(connection: PoolConnection, guard: Guard, savepoints: Savepoints<unknown[]>, borrower: Borrower) {
+  constructor(
+    connection: PoolConnection,
+    guard: Guard,
+    savepoints: Savepoints<unknown[]>,
+    borrower: Borrower,
+    isOfOrm = false,
+  ) {
+    this.#isOfOrm = isOfOrm;
     this.#connection = connection;
     this.#guard = guard;
     this.#savepoints = savepoints;
@@ -92,6 +62,16 @@ class JoinedConnection {
       hooks: this.#guard.hooks,
       borrow: () =>
         new JoinedConnection(this.#connection, this.#guard, this.#savepoints, this.#savepoints.borrow(this.#borrower)),
+      forOrm: async (level) =>
+        new JoinedConnection(
+          this.#connection,
+          this.#guard,
+          this.#savepoints,
+          await this.#savepoints.borrowAt(this.#borrower, level),
+          true,
+        ),
+      nest: (work, parent) => this.#savepoints.nest(this.#borrower, work, parent),
+      probe: (select) => this.#guard.run(async () => (await rowsIn(this.#connection, select)).join()),
       sessionToCancel: () => (this.#savepoints.mayCancel(this.#borrower) ? this.#connection.threadId : undefined),
       refuse: (problem, advice) => this.#guard.refuse(problem, advice),
     };
@@ -174,7 +154,14 @@ class JoinedConnection {
         (final === text ? sql : { ...(typeof sql === 'object' && sql), sql: final }) as QueryOptions,
         given,
       );
-    const result = this.#run(() => this.#savepoints.run(this.#borrower, { text, command: commandIn(text), send }));
+    const statement = {
+      text,
+      values: given ?? (sql as QueryOptions)?.values,
+      command: commandIn(text),
+      isOfOrm: this.#isOfOrm,
+      send,
+    };
+    const result = this.#run(() => this.#savepoints.run(this.#borrower, statement));
     if (typeof callback !== 'function') return result;
     result.then(([rows, fields]) => callback(null, rows, fields), callback);
     return new EventEmitter();
@@ -190,7 +177,7 @@ class JoinedConnection {
   }
 }
 
-export function joinedMysql(connection: PoolConnection, guard: Guard, isolation: Isolation): JoinedMysql {
-  const savepoints = new Savepoints(hostOn(connection, isolation), guard);
+export function joinedMysql(connection: PoolConnection, guard: Guard, branch: MysqlBranch): JoinedMysql {
+  const savepoints = new Savepoints(new MysqlScopes(connection, branch), guard);
   return new JoinedConnection(connection, guard, savepoints, savepoints.root) as unknown as JoinedMysql;
 }

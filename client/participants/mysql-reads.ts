@@ -1,24 +1,58 @@
 /** What nested transactions need to know about MySQL's queries. */
+import { takesLock, traitsOf } from './statement-traits.ts';
 
 /** Strings, quoted names, and the comments that the server does not execute. */
 export const inertText = /'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|`[^`]*`|\/\*(?!M?!).*?\*\/|(?:#|--\s)[^\n]*/gs;
-const token = /[();]|(?<![\w.$@:])(?:select|union|intersect|except|for\s+(?:update|share)|lock\s+in)\b|$/gi;
+const token =
+  /[();]|(?<![\w.$@:])(?:select|union|intersect|except|for\s+(?:update|share)|lock\s+in|order\s+by|limit)\b|$/gi;
 
-/** Adds a shared lock to the query and to each subquery, which the outer clause does not reach. Undefined if that is not possible. */
-export function withSharedLocks(text: string): string | undefined {
+export const withoutComments = (text: string): string =>
+  text.replaceAll(inertText, (inert) => (/^['"`]/.test(inert) ? inert : ' '));
+
+export function takesSnapshot(text: string): boolean {
+  if (!/\b(?:select|call)\b/i.test(text)) return false;
+  const traits = traitsOf(text);
+  return traits.tables === null ? !takesLock(traits) : traits.tables.length > 0;
+}
+
+/** The statement, or the text in a parenthesis. */
+interface Query {
+  /** Where its current SELECT starts. */
+  start?: number | undefined;
+  hasLock?: boolean;
+  isUnion?: boolean;
+}
+
+/**
+ * Adds a locking clause to the query and to each subquery, which the outer clause does not reach. Each part of a union needs parentheses
+ * for that. Undefined if the text has no query.
+ */
+export function withLocks(text: string, clause: string): string | undefined {
   const code = text.replaceAll(inertText, (inert) => ' '.repeat(inert.length));
   if (!/\bselect\b/i.test(code)) return undefined;
-  /** For the statement and each open parenthesis. */
-  const needsLock = [false];
-  let [result, copied] = ['', 0];
+  const insertions: [index: number, text: string][] = [];
+  const endSelect = (query: Query, index: number): void => {
+    if (query.start === undefined) return;
+    if (query.hasLock !== true) insertions.push([index, `\n${clause}`]);
+    if (query.isUnion === true) insertions.push([query.start, '('], [index, '\n) ']);
+    query.start = undefined;
+  };
+  const open: Query[] = [{}];
   for (const { 0: word, index } of code.matchAll(token)) {
-    if (/^(?:union|intersect|except)$/i.test(word)) return undefined;
-    if (word === '(') needsLock.push(false);
-    else if (word.length > 1) needsLock[needsLock.length - 1] = word.toLowerCase() === 'select';
-    else if (needsLock.pop() === true) {
-      result += `${text.slice(copied, index)}\nLOCK IN SHARE MODE`;
-      copied = index;
-    }
+    if (open.length === 0) open.push({});
+    const query = open.at(-1) as Query;
+    if (word === '(') open.push({});
+    else if (word.length <= 1) endSelect(open.pop() as Query, index);
+    else if (/^select/i.test(word)) Object.assign(query, { start: index, hasLock: false });
+    else if (/^(?:for|lock)/i.test(word)) query.hasLock = true;
+    else if (/^(?:union|intersect|except)/i.test(word)) endSelect(Object.assign(query, { isUnion: true }), index);
+    // After the last part, ORDER BY and LIMIT belong to the whole union.
+    else if (query.isUnion === true) endSelect(query, index);
+  }
+  let [result, copied] = ['', 0];
+  for (const [index, inserted] of insertions.sort(([a], [b]) => a - b)) {
+    result += text.slice(copied, index) + inserted;
+    copied = index;
   }
   return result + text.slice(copied);
 }

@@ -119,6 +119,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   readonly #name: string;
   /** The assignments that undo this participant's changes of the session, by variable. */
   readonly #undo = new Map<string, string>();
+  #branch = '';
   #isReturned = false;
 
   constructor(connection: PoolConnection, driver: MysqlDriver) {
@@ -157,7 +158,6 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   }
 
   async begin(branch: string, lockTimeoutMs: number, limitMs: number): Promise<void> {
-    const { isolation } = this.#driver.settings;
     const seconds = Math.max(1, Math.round(lockTimeoutMs / 1_000));
     const idleSeconds = `CAST(LEAST(@@wait_timeout, ${Math.ceil(limitMs / 1_000)}) AS UNSIGNED)`;
     await this.#restoreSession();
@@ -167,13 +167,25 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
       { innodb_lock_wait_timeout: seconds, wait_timeout: idleSeconds },
       `@dtp_lock = GET_LOCK(${literal(branch)}, 0)`,
     );
+    this.#branch = branch;
+    await this.#start(branch, this.#driver.settings.isolation);
+  }
+
+  async #start(branch: string, isolation: string | undefined): Promise<void> {
     if (isolation !== undefined) await this.#send(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
     await this.#send(`XA START ${literal(branch)}`);
     await this.#onMarkers(() => this.#send(`INSERT INTO ${this.#driver.table} VALUES (${literal(branch)})`));
   }
 
   handle(guard: Guard): JoinedMysql {
-    return joinedMysql(this.#connection, guard, this.#driver.settings);
+    const { isolation, sharedSnapshot } = this.#driver.settings;
+    return joinedMysql(this.#connection, guard, {
+      isolation,
+      sharedSnapshot,
+      owner: this.#driver,
+      beginAgain: (level) => this.abort(this.#branch).then(() => this.#start(this.#branch, level)),
+      atRelease: (expression) => void this.#undo.set(`lock ${this.#undo.size}`, `@dtp_lock = ${expression}`),
+    });
   }
 
   async prepare(branch: string): Promise<void> {

@@ -4,7 +4,7 @@
  */
 import { PoolWatch } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
-import { lenderOf, probeMark } from './lender.ts';
+import { lenderOf } from './lender.ts';
 
 /** What `tx.join` returns for PostgreSQL or MySQL. */
 export interface JoinedSql {
@@ -52,7 +52,7 @@ const sessionOf = {
   mysql: `SELECT CONCAT_WS(', ', DATABASE(), TIME(FROM_UNIXTIME(${noon}))) AS session`,
 };
 
-/** Resolves to a function that converts the joined connection, or one that is borrowed from it. */
+/** Resolves to a function that converts the result of `forOrm`. */
 export async function converterFor(sql: JoinedSql, pool: OrmPool): Promise<(connection: JoinedSql) => object> {
   if (typeof sql?.asPool !== 'function')
     throw new DtpError(
@@ -65,7 +65,6 @@ export async function converterFor(sql: JoinedSql, pool: OrmPool): Promise<(conn
       'invalid-argument',
       `${pool.name} has the dialect ${pool.dialect}, but this joined connection needs ${dialect}.`,
     );
-  const joined = sql as unknown as OrmConnection;
   // A shared pool converts alike, and might have no second connection to lend.
   if (pool.driverPool !== undefined && PoolWatch.has(pool.driverPool)) return (connection) => connection;
   const [lender] = pool.lender;
@@ -83,21 +82,13 @@ export async function converterFor(sql: JoinedSql, pool: OrmPool): Promise<(conn
     templates.delete(lender);
     throw error;
   });
-  const other = isFirst ? await describe(joined, sessionOf[dialect]) : own;
-  if (other !== own) {
+  const other = isFirst ? await lenderOf(sql).probe(sessionOf[dialect]) : undefined;
+  if (other !== undefined && other !== own) {
     const problem = `${pool.name} (${own}) and the joined connection (${other}) differ in database, search path or local time at noon UTC.`;
     process.emitWarning(`${problem} Give the participant's pool the same settings.`, 'DtpWarning');
   }
   return (connection) =>
     (dialect === 'mysql' ? likeMysql : likePostgres)(connection as unknown as OrmConnection, template);
-}
-
-/** The same connection for another borrower, which asks for this isolation level. A level that the branch cannot give is refused. */
-export async function borrowAt(sql: JoinedSql, level: string | null | undefined): Promise<JoinedSql> {
-  if (!level) return sql;
-  const borrowed = lenderOf(sql).borrow();
-  await borrowed.query(`SET TRANSACTION ISOLATION LEVEL ${level}`);
-  return borrowed;
 }
 
 /** The joined connection refuses both statements, and says what to do instead. */
@@ -120,7 +111,7 @@ export function outcomeNotKnown(what: string): DtpError {
 
 function describe(connection: OrmConnection, select: string): Promise<string> {
   return new Promise((resolve, reject) => {
-    connection.query(select + probeMark, (error: Error | null, result: object[] & { rows?: object[] }) =>
+    connection.query(select, (error: Error | null, result: object[] & { rows?: object[] }) =>
       error ? reject(error) : resolve(Object.values((result.rows ?? result)[0] ?? {}).join()),
     );
   });

@@ -1,6 +1,6 @@
 /** Knex on a joined connection. */
 import { DtpError, TransactionOutcomeUnknown } from '../wire/errors.ts';
-import { lenderOf } from './lender.ts';
+import { lenderOf, type OrmNested } from './lender.ts';
 import {
   converterFor,
   endings,
@@ -10,13 +10,21 @@ import {
   type OrmConnection,
 } from './orm-connection.ts';
 
+type Container = (trx: KnexParts) => unknown;
+
+interface TransactionParts {
+  /** Sets the savepoint, calls the container, and settles when the transaction has ended. */
+  _evaluateContainer(config: object, container: Container): Promise<unknown>;
+  release(connection: unknown, value: unknown): unknown;
+}
+
 interface KnexParts {
   readonly client: {
     readonly dialect: string;
     acquireConnection(): Promise<OrmConnection>;
     releaseConnection(connection: OrmConnection): unknown;
+    transaction(container: Container, config: { isSavepoint?: boolean }, outer: unknown): TransactionParts;
   };
-  readonly context: { _transaction(container: unknown, config: Record<string, unknown>, outer: unknown): unknown };
   transaction(container: unknown, config: object): Promise<KnexParts>;
 }
 
@@ -40,25 +48,41 @@ export async function knexOn<Trx>(sql: JoinedSql, knex: { transactionProvider():
     query: (...args: unknown[]): unknown => (args.at(-1) as (error: null, result: object) => void)(null, {}),
   };
   const trx = await parts.transaction(null, { connection });
-  makeCancellable(Object.assign(connection, convert(sql)), sql);
-  // As a savepoint of Knex, a transaction would lose its options, and keep its local settings.
-  const asSavepoint = trx.context._transaction.bind(trx.context);
-  trx.context._transaction = (container, config, outer) => {
-    if (config['isSavepoint'] === true) return asSavepoint(container, config, outer);
-    const borrowed = lenderOf(sql).borrow();
-    const options = { ...config, connection: makeCancellable(convert(borrowed), borrowed) };
-    // Knex's transactions take `transaction(options)` for a call with a container.
-    const hasOnlyOptions = typeof container === 'object';
-    return parts.context._transaction(
-      hasOnlyOptions ? null : container,
-      { ...(hasOnlyOptions && container), ...options },
-      outer,
-    );
+  const joined = await lenderOf(sql).forOrm();
+  makeCancellable(Object.assign(connection, convert(joined)), joined);
+  adopt(trx, joined);
+  // Knex's own commit and rollback would report the refusal through a promise that nobody awaits.
+  return Object.assign(trx, endings(sql), completionOf(sql)) as Trx;
+}
+
+/** Makes the nested transactions of `trx`, at any depth, take turns and end their local settings. */
+function adopt(trx: KnexParts, sql: JoinedSql, parent?: OrmNested): void {
+  const create = trx.client.transaction.bind(trx.client);
+  trx.client.transaction = (container, config, outer) => {
+    if (config.isSavepoint === true)
+      return create((inner) => (adopt(inner, sql, parent), container(inner)), config, outer);
+    const transaction = create(container, config, outer);
+    const [evaluate, release] = [
+      transaction._evaluateContainer.bind(transaction),
+      transaction.release.bind(transaction),
+    ];
+    const run = (nested: OrmNested): Promise<unknown> => {
+      // The statements run in order, and a failure of the first makes the second fail too.
+      transaction.release = (...parameters) => (void nested.commit().catch(() => {}), release(...parameters));
+      return evaluate(config, (inner) => {
+        adopt(inner, sql, nested);
+        const result = container(inner);
+        if (typeof (result as Partial<Promise<unknown>> | undefined)?.then !== 'function') nested.detach();
+        return result;
+      });
+    };
+    transaction._evaluateContainer = () => lenderOf(sql).nest(run, parent);
+    return transaction;
   };
+  // An explicit savepoint keeps its SQL meaning.
   const savepoint = (container: unknown, config?: object): unknown =>
     trx.transaction(container, { ...config, isSavepoint: true });
-  // Knex's own commit and rollback would report the refusal through a promise that nobody awaits.
-  return Object.assign(trx, endings(sql), completionOf(sql), { savepoint }) as Trx;
+  Object.assign(trx, { savepoint });
 }
 
 /** Knex cancels a statement by one of these IDs. No session has the ID 0. */

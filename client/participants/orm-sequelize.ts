@@ -1,7 +1,6 @@
 /** Sequelize on a joined connection. */
-import { lenderOf } from './lender.ts';
+import { lenderOf, nest, type OrmNested } from './lender.ts';
 import {
-  borrowAt,
   converterFor,
   endings,
   expected,
@@ -15,10 +14,7 @@ interface TransactionParts {
   /** The constructor of a nested transaction adds it here. */
   readonly savepoints: TransactionParts[];
   readonly finished?: string;
-  parent: TransactionParts | undefined;
   connection: object;
-  prepareEnvironment(isManaged?: boolean): Promise<unknown>;
-  begin(): Promise<unknown>;
   afterCommit(hook: (transaction: unknown) => unknown): void;
   cleanup(): void;
   forceCleanup(): unknown;
@@ -31,7 +27,13 @@ interface SequelizeParts {
     releaseConnection(connection: OrmConnection): unknown;
   };
   getDialect(): string;
+  transaction(options?: { transaction?: TransactionParts }, callback?: unknown): Promise<unknown>;
 }
+
+/** The joined connection of each transaction, and the nested transaction to which it belongs. */
+const adopted = new WeakMap<object, { readonly sql: JoinedSql; readonly nested?: OrmNested }>();
+const wrapped = new WeakSet<SequelizeParts>();
+let savepoints = 0;
 
 /**
  * Resolves to a Sequelize transaction on a joined connection.
@@ -52,40 +54,37 @@ export async function sequelizeOn<Transaction>(
     borrow: () => manager.getConnection({ type: 'write' }).then((own) => [own, () => manager.releaseConnection(own)]),
   });
   const root = new parts.Sequelize.Transaction(sequelize, {});
-  root.connection = convert(await borrowAt(sql, root.options.isolationLevel));
-  adopt(
-    root,
-    sql,
-    () => false,
-    (child) => {
-      const prepare = child.prepareEnvironment.bind(child);
-      child.prepareEnvironment = async (isManaged) => {
-        // Without a callback it stays a savepoint, because it need not be ended. findOrCreate does not end its own.
-        if (isManaged === false) await borrowAt(sql, child.options.isolationLevel);
-        else beginOn(child, convert(lenderOf(sql).borrow()));
-        return prepare(isManaged);
-      };
-    },
-  );
+  const joined = await lenderOf(sql).forOrm(root.options.isolationLevel);
+  root.connection = convert(joined);
+  adopted.set(root, { sql: joined });
+  adopt(root, sql, () => false);
+  if (!wrapped.has(parts)) wrapTransactions(parts);
   return Object.assign(root, endings(sql)) as Transaction;
 }
 
-/** Makes a nested transaction send BEGIN and COMMIT, with its options, as one without a parent does. */
-function beginOn(transaction: TransactionParts, connection: object): void {
-  const begin = transaction.begin.bind(transaction);
-  transaction.begin = () => {
-    Object.assign(transaction, { parent: undefined, connection });
-    return begin();
+/**
+ * Makes nested transactions take turns and end their local settings. One without a callback stays a plain savepoint, because it need
+ * not be ended. findOrCreate does not end its own.
+ */
+function wrapTransactions(sequelize: SequelizeParts): void {
+  const transaction = sequelize.transaction.bind(sequelize);
+  const value: SequelizeParts['transaction'] = (...parameters) => {
+    const [options, callback] = parameters;
+    const parent = options?.transaction && adopted.get(options.transaction);
+    if (!parent || typeof callback !== 'function') return transaction(...parameters);
+    const run = (nested: OrmNested): Promise<unknown> =>
+      transaction(options, (child: TransactionParts): unknown => {
+        adopted.set(child, { sql: parent.sql, nested });
+        return callback(child);
+      });
+    return nest(parent.sql, run, parent.nested);
   };
+  Object.defineProperty(sequelize, 'transaction', { value, configurable: true, writable: true });
+  wrapped.add(sequelize);
 }
 
 /** Delays the commit hooks of the transaction and its descendants until the real commit, and keeps their connections from the pool. */
-function adopt(
-  transaction: TransactionParts,
-  sql: JoinedSql,
-  isParentUndone: () => boolean,
-  onChild?: (child: TransactionParts) => void,
-): void {
+function adopt(transaction: TransactionParts, sql: JoinedSql, isParentUndone: () => boolean): void {
   const { hooks } = lenderOf(sql);
   let hasFailed = false;
   const isUndone = (): boolean => hasFailed || transaction.finished === 'rollback' || isParentUndone();
@@ -99,7 +98,10 @@ function adopt(
   const push = transaction.savepoints.push.bind(transaction.savepoints);
   transaction.savepoints.push = (child: TransactionParts) => {
     adopt(child, sql, isUndone);
-    onChild?.(child);
+    adopted.set(child, adopted.get(transaction) ?? { sql });
+    // Sequelize gives a transaction the savepoint of its latest child, so its rollback would keep the rows before that.
+    const name = `sequelize_${++savepoints}`;
+    Object.defineProperty(child, 'name', { get: () => name, set() {} });
     return push(child);
   };
 }

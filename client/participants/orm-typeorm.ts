@@ -1,7 +1,6 @@
 /** TypeORM on a joined connection. */
-import { lenderOf } from './lender.ts';
+import { lenderOf, nest } from './lender.ts';
 import {
-  borrowAt,
   converterFor,
   expected,
   outcomeNotKnown,
@@ -13,11 +12,9 @@ import {
 interface Runner {
   readonly manager: { transaction(...parameters: unknown[]): Promise<unknown> };
   readonly broadcaster: { broadcast(event: string, ...parameters: unknown[]): Promise<void> };
-  data: object;
   isTransactionActive: boolean;
   transactionDepth: number;
   connect(): Promise<OrmConnection>;
-  startTransaction(level?: string): Promise<void>;
   release(): unknown;
 }
 
@@ -55,21 +52,15 @@ export async function typeormOn<Manager>(
     driverPool: driver.master ?? driver.pool,
     borrow,
   });
-  const runnerOn = (connection: JoinedSql): Runner =>
-    Object.assign(parts.createQueryRunner(), { databaseConnection: convert(connection) });
-  const runner = Object.defineProperty(runnerOn(await borrowAt(sql, options.isolationLevel)), 'transactionDepth', {
+  const joined = await lenderOf(sql).forOrm(options.isolationLevel);
+  const runner = Object.assign(parts.createQueryRunner(), { databaseConnection: convert(joined) });
+  Object.defineProperty(runner, 'transactionDepth', {
     get: () => typeormDepths.get(sql) ?? 1,
     set: (depth: number) => void typeormDepths.set(sql, depth),
   });
   runner.isTransactionActive = true;
-  // As a savepoint of TypeORM, a transaction would lose its isolation level, and keep its local settings.
-  runner.manager.transaction = (...parameters) => {
-    const nested = Object.assign(runnerOn(lenderOf(sql).borrow()), { data: runner.data });
-    delayCommitEvents(nested, sql, parts);
-    return nested.manager.transaction(...parameters);
-  };
-  const startSavepoint = runner.startTransaction.bind(runner);
-  runner.startTransaction = (level) => borrowAt(sql, level).then(() => startSavepoint(level));
+  const transaction = runner.manager.transaction.bind(runner.manager);
+  runner.manager.transaction = (...parameters) => nest(joined, () => transaction(...parameters));
   if (parts.subscribers.length > 0) await announce(runner, sql, parts);
   return runner.manager as Manager;
 }
@@ -89,7 +80,6 @@ async function announce(runner: Runner, sql: JoinedSql, source: TypeormParts): P
 
 /** Holds each AfterTransactionCommit back until the real commit. It becomes a rollback if its work is undone before that. */
 function delayCommitEvents(runner: Runner, sql: JoinedSql, source: TypeormParts): void {
-  if (source.subscribers.length === 0) return;
   const broadcast = runner.broadcaster.broadcast.bind(runner.broadcaster);
   /** For each delayed event, the depth of the transaction that has its work now. */
   let depths: number[] = [];
@@ -107,7 +97,6 @@ function delayCommitEvents(runner: Runner, sql: JoinedSql, source: TypeormParts)
     const [pooled, connect] = [source.createQueryRunner(), runner.connect.bind(runner)];
     Object.assign(runner, { connect: () => pooled.connect(), isTransactionActive: false, transactionDepth: 0 });
     Reflect.deleteProperty(runner.manager, 'transaction');
-    Reflect.deleteProperty(runner, 'startTransaction');
     runner.broadcaster.broadcast = broadcast;
     try {
       for (const event of depths.flatMap(() => events)) await broadcast(event);

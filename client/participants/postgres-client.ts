@@ -2,9 +2,9 @@
 import type pg from 'pg';
 import { DtpError } from '../wire/errors.ts';
 import { lending, type Lender } from './lender.ts';
-import { PostgresScopes } from './postgres-scopes.ts';
+import { PostgresScopes, type ScopeOptions } from './postgres-scopes.ts';
 import { loneCommandIn, transactionCommandIn } from './postgres-statements.ts';
-import { Savepoints, type Borrower, type Isolation } from './savepoints.ts';
+import { Savepoints, type Borrower } from './savepoints.ts';
 import type { Guard } from './sql-driver.ts';
 
 /** It has the type of a pool's client so that libraries accept it. It supports `query` and the two escape methods. */
@@ -19,6 +19,7 @@ type Query = pg.QueryConfig & { callback?: Callback | undefined };
 interface Shared {
   readonly client: pg.PoolClient;
   readonly guard: Guard;
+  readonly start: ScopeOptions['start'];
   readonly savepoints: Savepoints<pg.QueryResult>;
   /** Kysely sets up each object that it has not seen, so they are lent again. */
   readonly idle: Set<JoinedClient>;
@@ -28,9 +29,11 @@ class JoinedClient {
   readonly #shared: Shared;
   readonly #client: pg.PoolClient;
   readonly #guard: Guard;
+  readonly #isOfOrm: boolean;
   #borrower: Borrower;
 
-  constructor(shared: Shared, borrower: Borrower) {
+  constructor(shared: Shared, borrower: Borrower, isOfOrm = false) {
+    this.#isOfOrm = isOfOrm;
     this.#shared = shared;
     this.#client = shared.client;
     this.#guard = shared.guard;
@@ -38,10 +41,18 @@ class JoinedClient {
   }
 
   get [lending](): Lender<JoinedClient> {
-    const { savepoints, guard, client } = this.#shared;
+    const { savepoints, guard, client, start } = this.#shared;
     return {
       hooks: guard.hooks,
       borrow: () => new JoinedClient(this.#shared, savepoints.borrow(this.#borrower)),
+      forOrm: async (level) => new JoinedClient(this.#shared, await savepoints.borrowAt(this.#borrower, level), true),
+      nest: (work, parent) => savepoints.nest(this.#borrower, work, parent),
+      probe: (select) =>
+        guard.run(async () =>
+          start?.awaitsSnapshot === true
+            ? undefined
+            : Object.values((await client.query<object>(select)).rows[0] ?? {}).join(),
+        ),
       sessionToCancel: () =>
         savepoints.mayCancel(this.#borrower) ? (client as { processID?: number }).processID : undefined,
       refuse: (problem, advice) => guard.refuse(problem, advice),
@@ -64,14 +75,15 @@ class JoinedClient {
       );
     if (typeof query === 'object' && query.callback !== undefined)
       return this.query({ ...query, callback: undefined }, values, done ?? query.callback);
-    const send = (): Promise<pg.QueryResult> => {
+    const send = (final: string): Promise<pg.QueryResult> => {
       const command = transactionCommandIn(text);
       if (command !== undefined) throw this.#guard.refuseEnding(command);
-      return this.#client.query(query, values);
+      this.#shared.start?.sending(final);
+      return final === text ? this.#client.query(query, values) : this.#client.query(final);
     };
     // The server enforces this itself, until the savepoint or the branch ends.
     const command = loneCommandIn(text).replace(/^set transaction read only$/, '');
-    const statement = { text, values: values ?? (query as Query).values, command, send };
+    const statement = { text, values: values ?? (query as Query).values, command, isOfOrm: this.#isOfOrm, send };
     const result = this.#guard.run(() => this.#shared.savepoints.run(this.#borrower, statement));
     if (typeof done !== 'function') return result;
     result.then((rows) => done(null, rows), done);
@@ -102,7 +114,10 @@ class JoinedClient {
 export const poolLike = { constructor: { name: 'JoinedPool' } };
 Object.defineProperty(JoinedClient, 'name', { value: poolLike.constructor.name });
 
-export function joinedPostgres(client: pg.PoolClient, guard: Guard, isolation: Isolation): JoinedPostgres {
-  const savepoints = new Savepoints(new PostgresScopes(client, guard, isolation), guard);
-  return new JoinedClient({ client, guard, savepoints, idle: new Set() }, savepoints.root) as unknown as JoinedPostgres;
+export function joinedPostgres(client: pg.PoolClient, guard: Guard, options: ScopeOptions): JoinedPostgres {
+  const savepoints = new Savepoints(new PostgresScopes(client, guard, options), guard);
+  return new JoinedClient(
+    { client, guard, start: options.start, savepoints, idle: new Set() },
+    savepoints.root,
+  ) as unknown as JoinedPostgres;
 }

@@ -70,7 +70,11 @@ export class Markers {
 
   /** Sends the statements that begin the branch together with its marker, and resolves to the results of all. */
   insert(begin: string, branch: string): Promise<unknown[]> {
-    return this.#query(`${begin}; INSERT INTO ${this.#tables.own} VALUES (${literal(branch)})`);
+    return this.#query(`${begin}; ${this.insertion(branch)}`);
+  }
+
+  insertion(branch: string): string {
+    return `INSERT INTO ${this.#tables.own} VALUES (${literal(branch)})`;
   }
 
   async has(branch: string): Promise<boolean> {

@@ -1,31 +1,44 @@
 /** What a COMMIT does in PostgreSQL and the release of a savepoint does not: it checks deferred constraints, and ends local settings. */
 import type pg from 'pg';
 import type { Definition } from './indirect-use.ts';
-import { settingsOfCode, settingsOfStatement } from './postgres-settings.ts';
-import { transactionFailed, type Isolation, type SavepointHost, type Scope, type Statement } from './savepoints.ts';
+import type { LocalSettings } from './orm-nesting.ts';
+import {
+  isUsers,
+  PostgresLocalSettings,
+  readSetters,
+  type Setters,
+  type SettingsHost,
+} from './postgres-local-settings.ts';
+import type { PostgresStart } from './postgres-start.ts';
+import { leadOf, takesSnapshot } from './postgres-statements.ts';
+import { transactionFailed, type SavepointHost, type Scope, type Statement } from './savepoints.ts';
 import type { Guard } from './sql-driver.ts';
-import { traitsOf } from './statement-traits.ts';
+import { isSavepointCommand, traitsOf } from './statement-traits.ts';
 
-interface Catalog {
-  /** The local settings that the database's functions and triggers make. */
-  readonly settings: readonly string[];
-  /** The names of those functions, and whether they compute the name of a setting. */
-  readonly setters: readonly (readonly [name: string, hasUnknown: boolean])[];
-  /** Checks the deferred constraints, and restores their initial modes. Null if there are none, or the user cannot name them all. */
-  readonly checkConstraints: string | null;
+export interface ScopeOptions {
+  /** The participant's option. */
+  readonly isolation?: string | undefined;
+  readonly sharedSnapshot?: boolean;
+  /** Absent if the transaction has run queries before, at read committed. */
+  readonly start?: PostgresStart | undefined;
+  /** What the connections of one database share. */
+  readonly owner?: object;
 }
 
-/** Lower object IDs are the server's own. */
-const isUsers = (alias: string): string => `${alias}.oid >= 16384`;
-const selectCatalog = String.raw`
-  SELECT json_build_array(
-    (SELECT json_agg(json_build_array(proname, source)) FROM (
-      SELECT proname, CASE WHEN prosrc = '' THEN pg_get_functiondef(p.oid) ELSE prosrc END AS source FROM pg_catalog.pg_proc p
-      WHERE ${isUsers('p')}) AS functions WHERE source ~* 'set_config|set[[:space:]]+local'),
-    (SELECT json_agg(json_build_array(format('%s.%I', connamespace::regnamespace, conname), condeferred,
-      has_schema_privilege(connamespace, 'USAGE') AND NOT EXISTS (SELECT FROM pg_catalog.pg_constraint twin
-        WHERE twin.conname = c.conname AND twin.connamespace = c.connamespace AND NOT twin.condeferred)))
-      FROM pg_catalog.pg_constraint c WHERE condeferrable AND NOT pg_is_other_temp_schema(connamespace)))::text AS catalog`;
+const selectConstraints = `
+  SELECT json_agg(json_build_array(format('%s.%I', connamespace::regnamespace, conname), condeferred,
+    has_schema_privilege(connamespace, 'USAGE') AND NOT EXISTS (SELECT FROM pg_catalog.pg_constraint twin
+      WHERE twin.conname = c.conname AND twin.connamespace = c.connamespace AND NOT twin.condeferred)))::text AS constraints
+  FROM pg_catalog.pg_constraint c WHERE condeferrable AND NOT pg_is_other_temp_schema(connamespace)`;
+/** Asks for the status of each transaction that the snapshot hides. The first ID that is not assigned yet raises an error. */
+const compareSnapshot = `
+  DO $$ DECLARE id bigint := txid_snapshot_xmax(txid_current_snapshot()); is_current boolean; BEGIN
+    is_current := NOT EXISTS (SELECT FROM txid_snapshot_xip(txid_current_snapshot()) AS running WHERE txid_status(running) = 'committed');
+    BEGIN
+      WHILE is_current LOOP is_current := txid_status(id) IS DISTINCT FROM 'committed'; id := id + 1; END LOOP;
+    EXCEPTION WHEN invalid_parameter_value THEN NULL; END;
+    PERFORM set_config('dtp.is_current', is_current::text, true);
+  END $$; SELECT current_setting('dtp.is_current') AS answer`;
 /** A partition and its parent count as views of each other. */
 const selectDefinitions = `
   WITH named AS (SELECT oid, relname, relkind FROM pg_catalog.pg_class c WHERE ${isUsers('c')} AND lower(relname) = ANY($1))
@@ -46,28 +59,63 @@ const selectDefinitions = `
 const temporaryTable = /\btable\s+(?:if\s+not\s+exists\s+)?(?:\w+\.)?(\w+)[^;]*\bon\s+commit\s+(drop|delete)/g;
 
 export class PostgresScopes implements SavepointHost<pg.QueryResult> {
+  readonly owner: object;
   readonly sharedSnapshot: boolean;
-  readonly restart: Isolation['restart'];
+  readonly hasOwnIsolation: boolean;
+  readonly setsRunningTransaction = true;
+  readonly takesSnapshot = takesSnapshot;
   readonly #client: pg.PoolClient;
   readonly #guard: Guard;
-  readonly #isolation: string | undefined;
-  #catalog: Catalog | undefined;
+  readonly #start: PostgresStart | undefined;
+  readonly #settingsHost: SettingsHost;
+  #setters: Setters | undefined;
+  #constraintCheck: string[] | undefined;
   /** The application sets the modes of constraints for the whole branch. */
   #hasOwnModes = false;
   #hasUnknownSetting = false;
 
-  constructor(client: pg.PoolClient, guard: Guard, { isolation, sharedSnapshot = false, restart }: Isolation) {
+  constructor(
+    client: pg.PoolClient,
+    guard: Guard,
+    { isolation, sharedSnapshot = false, start, owner = client }: ScopeOptions,
+  ) {
     this.sharedSnapshot = sharedSnapshot;
-    this.restart = restart;
+    this.hasOwnIsolation = isolation !== undefined;
     this.#client = client;
     this.#guard = guard;
-    this.#isolation = isolation;
+    this.#start = start;
+    this.owner = owner;
+    this.#settingsHost = {
+      client,
+      awaitsSnapshot: () => this.awaitsSnapshot,
+      setters: async () => (this.#setters ??= await readSetters(client, owner)),
+      onUnknownSetting: () => (this.#hasUnknownSetting = true),
+    };
+  }
+
+  get awaitsSnapshot(): boolean {
+    return this.#start?.awaitsSnapshot === true;
   }
 
   async isolation(): Promise<string> {
-    return (
-      this.#isolation ??
-      ((await this.#client.query('SHOW transaction_isolation')).rows[0].transaction_isolation as string)
+    return this.#start?.isolation() ?? 'read committed';
+  }
+
+  async trySetIsolation(level: string): Promise<void> {
+    if (this.#start?.isUnused === true)
+      await this.#client.query(await this.#start.before(`SET TRANSACTION ISOLATION LEVEL ${level}`, false));
+  }
+
+  async isSnapshotCurrent(): Promise<boolean> {
+    const results: unknown = await this.#client.query(compareSnapshot);
+    return (results as pg.QueryResult[])[1]?.rows[0].answer === 'true';
+  }
+
+  /** The session has the lock, so this does not wait. */
+  async keepLock(text: string, values: unknown): Promise<void> {
+    await this.#client.query(
+      text.replaceAll(/\bpg_advisory_unlock/gi, 'pg_try_advisory_xact_lock'),
+      values as unknown[],
     );
   }
 
@@ -76,121 +124,118 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     return JSON.parse(rows[0].definitions as string) as Definition[];
   }
 
+  warn(message: string): void {
+    process.emitWarning(message, 'DtpWarning');
+  }
+
   resultOf(command: string): pg.QueryResult {
     return { command: command.toUpperCase(), rowCount: null, oid: 0, rows: [], fields: [] };
   }
 
-  check(text: string, isNested: boolean): void {
+  async before(text: string, isNested: boolean): Promise<string> {
     this.#hasOwnModes ||= !isNested && /\bset\s+constraints\b/i.test(text);
-    if (!this.#hasUnknownSetting) return;
-    const problem =
-      'a nested transaction has made a local setting with a computed name, which would apply to later statements too.';
-    throw this.#guard.refuse(problem, 'Pass the name to set_config as a literal or a parameter.');
+    if (this.#hasUnknownSetting && !isSavepointCommand(text)) {
+      const problem =
+        'a nested transaction has made a local setting with a computed name, which would apply to later statements too.';
+      throw this.#guard.refuse(problem, 'Pass the name to set_config as a literal or a parameter.');
+    }
+    return this.#start?.before(text, isNested) ?? text;
+  }
+
+  leadOf(text: string): Statement<pg.QueryResult> | undefined {
+    const lead = this.awaitsSnapshot && takesSnapshot(text) ? leadOf(text) : '';
+    return lead === '' ? undefined : { text: lead, command: '', isOfOrm: true, send: () => this.#client.query(lead) };
+  }
+
+  localSettings(): LocalSettings {
+    return new PostgresLocalSettings(this.#settingsHost);
   }
 
   async open(savepoint: string, isReadOnly: boolean): Promise<Scope> {
-    const catalog = (this.#catalog ??= await this.#readCatalog());
-    const checkConstraints = await this.#checkEarlierWork(catalog);
-    await this.#client.query(`SAVEPOINT ${savepoint}${isReadOnly ? '; SET TRANSACTION READ ONLY' : ''}`);
-    return new PostgresScope(
-      this.#client,
-      savepoint,
-      { ...catalog, checkConstraints },
-      () => (this.#hasUnknownSetting = true),
-    );
+    const mayCheck = this.awaitsSnapshot || (await this.#checkEarlierWork());
+    await this.#client.query(`SAVEPOINT ${savepoint}`);
+    const check = async (): Promise<string[]> => (mayCheck && !this.#hasOwnModes ? this.#readConstraints() : []);
+    return new PostgresScope(this.#settingsHost, savepoint, isReadOnly, check);
   }
 
   /** If the branch relies on a deferred constraint at this point, a nested transaction must leave all checks to its end. */
-  async #checkEarlierWork({ checkConstraints }: Catalog): Promise<string | null> {
-    if (checkConstraints === null || this.#hasOwnModes) return null;
+  async #checkEarlierWork(): Promise<boolean> {
+    const check = await this.#readConstraints();
+    if (check.length === 0 || this.#hasOwnModes) return false;
     await this.#client.query('SAVEPOINT dtp_check');
-    return this.#client.query(`${checkConstraints}; RELEASE dtp_check`).then(
-      () => checkConstraints,
-      () => this.#client.query('ROLLBACK TO dtp_check; RELEASE dtp_check').then(() => null),
+    return this.#client.query([...check, 'RELEASE dtp_check'].join('; ')).then(
+      () => true,
+      () => this.#client.query('ROLLBACK TO dtp_check; RELEASE dtp_check').then(() => false),
     );
   }
 
-  async #readCatalog(): Promise<Catalog> {
-    const { rows } = await this.#client.query(selectCatalog);
-    const [functions, constraints] = JSON.parse(rows[0].catalog as string) as [
-      [name: string, source: string][] | null,
-      [name: string, isDeferred: boolean, canBeNamed: boolean][] | null,
-    ];
-    const setters = (functions ?? []).map(([name, source]) => ({
-      name: name.toLowerCase(),
-      ...settingsOfCode(source),
-    }));
-    const deferred = (constraints ?? []).filter(([, isDeferred]) => isDeferred);
-    const restore = deferred.length === 0 ? '' : `; SET CONSTRAINTS ${deferred.map(([name]) => name).join()} DEFERRED`;
-    const canCheck = constraints !== null && deferred.every(([, , canBeNamed]) => canBeNamed);
-    return {
-      settings: setters.flatMap(({ names }) => names),
-      setters: setters.map(({ name, hasUnknown }) => [name, hasUnknown]),
-      checkConstraints: canCheck ? `SET CONSTRAINTS ALL IMMEDIATE${restore}` : null,
-    };
+  /** The statements that check the deferred constraints and restore their initial modes. None if the user cannot name them all. */
+  async #readConstraints(): Promise<string[]> {
+    if (this.awaitsSnapshot) return [];
+    if (this.#constraintCheck !== undefined) return this.#constraintCheck;
+    const { rows } = await this.#client.query(selectConstraints);
+    const constraints = JSON.parse((rows[0].constraints as string | null) ?? '[]') as [
+      name: string,
+      isDeferred: boolean,
+      canBeNamed: boolean,
+    ][];
+    const deferred = constraints.filter(([, isDeferred]) => isDeferred);
+    const restore = deferred.length === 0 ? [] : [`SET CONSTRAINTS ${deferred.map(([name]) => name).join()} DEFERRED`];
+    const canCheck = constraints.length > 0 && deferred.every(([, , canBeNamed]) => canBeNamed);
+    return (this.#constraintCheck = canCheck ? ['SET CONSTRAINTS ALL IMMEDIATE', ...restore] : []);
   }
 }
 
 class PostgresScope implements Scope {
-  hasSettings = false;
   readonly #client: pg.PoolClient;
   readonly #savepoint: string;
-  readonly #catalog: Catalog;
-  readonly #onUnknownSetting: () => void;
-  /** The earlier value of each setting that it may have changed. */
-  readonly #earlier = new Map<string, string | null>();
+  readonly #settings: PostgresLocalSettings;
+  readonly #constraintCheck: () => Promise<string[]>;
   readonly #onCommit: string[] = [];
-  #hasUnknownSetting = false;
+  readonly #awaitsSnapshot: () => boolean;
+  #mustBecomeReadOnly: boolean;
 
-  constructor(client: pg.PoolClient, savepoint: string, catalog: Catalog, onUnknownSetting: () => void) {
-    this.#client = client;
+  constructor(host: SettingsHost, savepoint: string, isReadOnly: boolean, constraintCheck: () => Promise<string[]>) {
+    this.#client = host.client;
     this.#savepoint = savepoint;
-    this.#catalog = catalog;
-    this.#onUnknownSetting = onUnknownSetting;
+    this.#settings = new PostgresLocalSettings(host);
+    this.#constraintCheck = constraintCheck;
+    this.#awaitsSnapshot = () => host.awaitsSnapshot();
+    this.#mustBecomeReadOnly = isReadOnly;
   }
 
-  async prepareFor({ text, values }: Statement<unknown>): Promise<void> {
-    const { names, hasUnknown } = settingsOfStatement(text, values);
-    const words = this.#catalog.setters.length > 0 || /\bcommit\b/i.test(text) ? traitsOf(text).words : '';
-    const calls = new Set(words.match(/\b\w+(?=\s*\()/g));
-    const setters = this.#catalog.setters.filter(([name]) => calls.has(name));
-    this.#hasUnknownSetting ||= hasUnknown || setters.some(([, computesName]) => computesName);
-    this.hasSettings ||= hasUnknown || names.length + setters.length > 0;
-    for (const [, table, action] of words.matchAll(temporaryTable)) {
+  get hasSettings(): boolean {
+    return this.#settings.hasSettings;
+  }
+
+  async prepareFor(statement: Statement<unknown>): Promise<void> {
+    const { text } = statement;
+    // If the snapshot were taken in read-only mode, the server would not check the later writes of a serializable branch.
+    if (this.#mustBecomeReadOnly && (!this.#awaitsSnapshot() || takesSnapshot(text))) {
+      await this.#client.query('SELECT; SET TRANSACTION READ ONLY');
+      this.#mustBecomeReadOnly = false;
+    }
+    await this.#settings.prepareFor(statement);
+    if (!/\bcommit\b/i.test(text)) return;
+    for (const [, table, action] of traitsOf(text).words.matchAll(temporaryTable)) {
       const name = text.match(new RegExp(`"${table}"`, 'i'))?.[0] ?? table;
       this.#onCommit.push(
         action === 'drop' ? `DROP TABLE IF EXISTS pg_temp.${name} CASCADE` : `TRUNCATE pg_temp.${name}`,
       );
     }
-    const fresh = [...new Set([...names, ...this.#catalog.settings])].filter((name) => !this.#earlier.has(name));
-    if (fresh.length === 0) return;
-    const select = 'SELECT name, current_setting(name, true) AS value FROM unnest($1::text[]) AS name';
-    for (const { name, value } of (await this.#client.query(select, [fresh])).rows)
-      this.#earlier.set(name as string, value as string | null);
   }
 
   async commit(isLast: boolean, isAlone: boolean): Promise<boolean> {
-    const literal = (text: string | null): string => (text === null ? 'NULL' : this.#client.escapeLiteral(text));
-    // The earlier role comes first, because the other settings may need its rights.
-    const rank = (name: string): number => ['role', 'session_authorization'].indexOf(name);
-    const restore = [...this.#earlier]
-      .sort(([a], [b]) => rank(b) - rank(a))
-      .map(([name, value]) => [literal(name), literal(value)])
-      .map(
-        ([name, value]) =>
-          `SELECT set_config(${name}, ${value}, true) WHERE current_setting(${name}, true) IS DISTINCT FROM ${value}`,
-      );
-    const checks = isAlone ? (this.#catalog.checkConstraints ?? []) : [];
     try {
-      await this.#client.query(
-        [checks, this.#onCommit, restore, isLast ? `RELEASE ${this.#savepoint}` : 'SELECT'].flat().join('; '),
-      );
+      const checks = isAlone ? await this.#constraintCheck() : [];
+      // Any statement shows whether the transaction has been aborted.
+      const release = isLast ? `RELEASE ${this.#savepoint}` : 'SHOW transaction_isolation';
+      await this.#settings.end([...checks, ...this.#onCommit], [release]);
+      return true;
     } catch (error) {
       if ((error as pg.DatabaseError).code === transactionFailed) return false;
       throw error;
     }
-    if (this.#hasUnknownSetting) this.#onUnknownSetting();
-    return true;
   }
 
   /** A savepoint that stayed would keep an entry in the server's lock table, which all sessions share. */

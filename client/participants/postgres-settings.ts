@@ -1,7 +1,7 @@
 /** Finds the local settings that PostgreSQL text makes. The server cannot list those that an application has named itself. */
 import { statementsOf } from './postgres-statements.ts';
 
-export interface LocalSettings {
+export interface FoundSettings {
   readonly names: readonly string[];
   /** The name of a further one is computed. */
   readonly hasUnknown: boolean;
@@ -21,17 +21,17 @@ const aliases = new Map([
   ['schema', 'search_path'],
   ['names', 'client_encoding'],
 ]);
-const none: LocalSettings = { names: [], hasUnknown: false };
+const none: FoundSettings = { names: [], hasUnknown: false };
 
 /** Ignores a statement that has such words only in its data. */
-export function settingsOfStatement(text: string, values: unknown): LocalSettings {
+export function settingsOfStatement(text: string, values: unknown): FoundSettings {
   if (!/set_config|\blocal\b/i.test(text)) return none;
   const isCode =
     /"set_config"/.test(text) || statementsOf(text).some((words) => /^set local |^do |\bset_config \(/.test(words));
   return isCode ? settingsOfCode(text, Array.isArray(values) ? values : []) : none;
 }
 
-export function settingsOfCode(code: string, values: readonly unknown[] = []): LocalSettings {
+export function settingsOfCode(code: string, values: readonly unknown[] = []): FoundSettings {
   const valueOf = (given = ''): unknown =>
     given.startsWith('$') ? values[Number(given.slice(1)) - 1] : given.replaceAll("'", '');
   const found = [

@@ -4,11 +4,27 @@ const mayControl = /\b(abort|begin|commit|end|prepare|rollback|start)\b/i;
 const word = String.raw`[a-z_\u0080-\uffff][\w\u0080-\uffff]*`;
 /** The start of a comment, a string, a quoted name or a dollar quote; or a word; or any other visible character. */
 const tokenPattern = String.raw`--|/\*|e?'|"|\$(?:${word})?\$|${word}(?:\$[\w$\u0080-\uffff]*)?|\S`;
+const plainQuery = /^\s*(?:select|insert|update|delete|with)\b/i;
+const repeatable = ['set', 'reset', 'show', 'lock'];
+/** PostgreSQL runs only these statements without a snapshot. */
+const withoutSnapshot = [
+  ...repeatable,
+  'savepoint',
+  'release',
+  'rollback',
+  'listen',
+  'unlisten',
+  'notify',
+  'fetch',
+  'move',
+  'checkpoint',
+];
 
 /** The first command that starts or ends a transaction, in upper case. Savepoint commands are allowed. */
 export function transactionCommandIn(text: string): string | undefined {
   if (!mayControl.test(text)) return undefined;
-  for (const [first = '', second, third] of statementStarts(text, 3)) {
+  for (const { tokens } of statementStarts(text, 3)) {
+    const [first = '', second, third] = tokens;
     if (first === 'rollback' && (second === 'to' || third === 'to')) continue;
     if (['abort', 'begin', 'commit', 'end', 'rollback', 'start'].includes(first)) return first.toUpperCase();
     if (first === 'prepare' && second === 'transaction') return 'PREPARE TRANSACTION';
@@ -25,22 +41,38 @@ export function loneCommandIn(text: string): string {
 
 /** The statements in lower case, without comments and with single spaces between their tokens. */
 export function statementsOf(text: string): string[] {
-  return [...statementStarts(text, Infinity)].filter((tokens) => tokens.length > 0).map((tokens) => tokens.join(' '));
+  return [...statementStarts(text, Infinity)].map(({ tokens }) => tokens.join(' ')).filter((words) => words !== '');
 }
 
-/** The first tokens of each statement, in lower case. */
-function* statementStarts(text: string, count: number): Generator<string[]> {
+/** The start of the text that consists of settings and table locks. Running it twice does no harm. */
+export function leadOf(text: string): string {
+  if (plainQuery.test(text)) return '';
+  let length = 0;
+  for (const { tokens, end } of statementStarts(text, 1)) {
+    if (!repeatable.includes(tokens[0] ?? 'set')) break;
+    length = end;
+  }
+  return text.slice(0, length);
+}
+
+export function takesSnapshot(text: string): boolean {
+  if (plainQuery.test(text)) return true;
+  return [...statementStarts(text, 1)].some(({ tokens }) => !withoutSnapshot.includes(tokens[0] ?? 'set'));
+}
+
+/** The first tokens of each statement in lower case, and the position after it. */
+function* statementStarts(text: string, count: number): Generator<{ tokens: string[]; end: number }> {
   const tokens = new RegExp(tokenPattern, 'gi');
   let start: string[] = [];
   for (let match = tokens.exec(text); match !== null; match = tokens.exec(text)) {
     const [token] = match;
     tokens.lastIndex = endOf(token, text, tokens.lastIndex);
     if (token === ';') {
-      yield start;
+      yield { tokens: start, end: tokens.lastIndex };
       start = [];
     } else if (token !== '--' && token !== '/*' && start.length < count) start.push(token.toLowerCase());
   }
-  yield start;
+  yield { tokens: start, end: text.length };
 }
 
 /** Where the comment or quoted text ends that this token opens. */

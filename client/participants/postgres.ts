@@ -10,6 +10,7 @@ import { durably, replicated } from './postgres-durability.ts';
 import { Instances, isCopyOf } from './postgres-instance.ts';
 import { Markers, type MarkerTables } from './postgres-markers.ts';
 import { cancelStatement, ReservePool } from './postgres-pool.ts';
+import { PostgresStart } from './postgres-start.ts';
 import { literal, poolExhausted } from './sql-driver.ts';
 import type { Guard, SqlConnection, SqlDriver } from './sql-driver.ts';
 import { settingsWithPrepare, SqlParticipant, type SqlOptions, type SqlSettings } from './sql-participant.ts';
@@ -52,6 +53,8 @@ const codes = {
   outOfMemory: '53200',
   tooManyConnections: '53300',
 };
+
+const timeouts = ['statement_timeout', 'idle_in_transaction_session_timeout'];
 
 const codeOf = (error: unknown): unknown => (error as pg.DatabaseError | null)?.code;
 
@@ -128,9 +131,10 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
   readonly #driver: PostgresDriver;
   readonly #name: string;
   readonly #markers: Markers;
-  /** Begins the branch again, with a new snapshot. The connection is never outside a transaction meanwhile. */
-  #restart: (() => Promise<void>) | undefined;
-  /** The session's role when the branch began. */
+  #start: PostgresStart | undefined;
+  #branch = '';
+  /** The session's user and role when the branch began. */
+  #user = '';
   #role = 'none';
   #isReturned = false;
 
@@ -164,46 +168,63 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
     // A stricter limit of the session stays.
     const limit = (name: string): string => {
       const currentMs = `nullif(extract(epoch FROM current_setting('${name}')::interval) * 1000, 0)`;
-      return `set_config('${name}', least(${currentMs}, ${limitMs})::int::text, true)`;
+      return `set_config('${name}', least(${currentMs}, ${limitMs})::int::text, true) AS ${name}`;
     };
-    const limits = `${limit('statement_timeout')}, ${limit('idle_in_transaction_session_timeout')}`;
+    const limits = timeouts.map(limit).join();
+    const session =
+      "session_user::text AS login, current_setting('role') AS role, current_setting('transaction_isolation') AS level";
     const { instances } = this.#driver;
     const table = this.#client.escapeLiteral(this.#markers.tableOf());
-    const columns = `current_setting('role') AS role, ${limits}, ${instances.column(table)}`;
-    const settings = `SET LOCAL lock_timeout = ${lockTimeoutMs}; SELECT ${columns}`;
-    const [, , { rows }] = (await this.#markers.insert(`${begin}; ${settings}`, branch)) as [
+    const columns = `${session}, ${limits}, ${instances.column(table)}`;
+    const lockTimeout = `SET LOCAL lock_timeout = ${lockTimeoutMs}`;
+    const [, , { rows }] = (await this.#markers.insert(`${begin}; ${lockTimeout}; SELECT ${columns}`, branch)) as [
       unknown,
       unknown,
       pg.QueryResult,
     ];
-    this.#restart = async () => void (await this.#markers.insert(`ROLLBACK AND CHAIN; ${settings}`, branch));
+    const again = timeouts.map((name) => `SET LOCAL ${name} = ${this.#client.escapeLiteral(rows[0][name] as string)}`);
+    this.#start = new PostgresStart(this.#client, rows[0].level as string, [lockTimeout, ...again].join('; '));
+    this.#branch = branch;
+    this.#user = rows[0].login as string;
     this.#role = rows[0].role as string;
     this.instance = await instances.ofBranch(this.#client, table, rows[0].moment as string);
   }
 
   handle(guard: Guard): JoinedPostgres {
     const { isolation, sharedSnapshot } = this.#driver.settings;
-    return joinedPostgres(this.#client, guard, { isolation, sharedSnapshot, restart: this.#restart });
+    return joinedPostgres(this.#client, guard, { isolation, sharedSnapshot, start: this.#start, owner: this.#driver });
   }
 
   /** The current role becomes the owner, who alone may finish the branch. Deferred triggers still run under the function's role. */
   prepare(branch: string): Promise<void> {
-    return this.#end(`PREPARE TRANSACTION ${literal(branch)}`);
+    return this.#end(`${durably}; PREPARE TRANSACTION ${literal(branch)}`);
+  }
+
+  async mark(): Promise<void> {
+    if (this.#start?.isMarked === false) await this.#end('');
   }
 
   commit(): Promise<void> {
-    return this.#end('COMMIT');
+    return this.#end(`${durably}; COMMIT`);
   }
 
   hasCommitted(branch: string, { identity }: BranchOrigin): Promise<boolean> {
     return this.#markers.hasCommitted(branch, identity);
   }
 
-  /** In a failed transaction, the statement alone would roll back without an error. */
-  async #end(statement: string): Promise<void> {
+  /** In a failed transaction, the ending alone would roll back without an error. The branch gets its marker if it has none. */
+  async #end(ending: string): Promise<void> {
     const restoreRole = `SET role = ${this.#client.escapeLiteral(this.#role)}`;
     try {
-      const statements = `SET CONSTRAINTS ALL IMMEDIATE; ${restoreRole}; ${durably}; ${statement}`;
+      let asOwner = restoreRole;
+      if (this.#start?.isMarked === false) {
+        await this.#start.makeWritable();
+        const user = this.#client.escapeLiteral(this.#user);
+        const restoreUser = `SELECT set_config('session_authorization', ${user}, true) WHERE session_user <> ${user}`;
+        asOwner = `${restoreUser}; ${restoreRole}; ${this.#markers.insertion(this.#branch)}`;
+        this.#start.isMarked = true;
+      }
+      const statements = `SET CONSTRAINTS ALL IMMEDIATE; ${asOwner}; ${ending}`;
       await replicated(this.#client, () => this.#client.query(statements));
     } catch (error) {
       if (codeOf(error) !== codes.transactionFailed) throw error;

@@ -9,14 +9,14 @@ import type pg from 'pg';
 import { checkParticipant, participantError, type Branch, type Participant } from '../layers/join/participant.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
-import { lenderOf } from './lender.ts';
+import { lenderOf, nest, type OrmNested } from './lender.ts';
 import type { JoinedPostgres } from './postgres-client.ts';
 
 /** The same type as `Prisma.TransactionClient`, with the client's extensions. */
 export type JoinedPrisma<Client> = Omit<Client, '$connect' | '$disconnect' | '$on' | '$use' | '$extends'>;
 
 interface PrismaClient {
-  $transaction(work: (client: unknown) => unknown, options: object): Promise<unknown>;
+  $transaction(work: (client: unknown) => unknown, options?: object): Promise<unknown>;
 }
 
 /** A lazy query. */
@@ -72,8 +72,12 @@ function overriding<T extends object>(target: T, own: Partial<T>): T {
 interface Link {
   readonly sql: JoinedPostgres;
   hasEnded: boolean;
-  /** Set for a transaction of the application, whose BEGIN and COMMIT go to the joined connection. */
-  readonly onNestedBegin?: () => void;
+}
+
+/** An open transaction of Prisma. */
+interface Open {
+  client: PrismaClient;
+  ended?: Promise<unknown>;
 }
 
 interface Opened {
@@ -105,7 +109,7 @@ class Bridge {
         'prisma() works only with PostgreSQL.',
         'Pass it the result of postgres().',
       );
-    const opening = this.#turn.then(() => this.#start({ sql, hasEnded: false }));
+    const opening = this.#turn.then(async () => this.#start({ sql: await lenderOf(sql).forOrm(), hasEnded: false }));
     this.#turn = opening.then(
       () => {},
       () => (this.#starting = undefined),
@@ -129,33 +133,10 @@ class Bridge {
             link.hasEnded = true;
             finish();
           };
-          const $transaction = (work: unknown, options: object): Promise<unknown> =>
-            this.#nest(link.sql, work, options);
-          resolve({ handle: overriding(handle as PrismaClient, { $transaction }), end });
+          resolve({ handle: withNesting(handle as PrismaClient, link.sql, [{ client: handle as PrismaClient }]), end });
         });
       };
       this.#client.$transaction(hold, timeouts).catch(reject);
-    });
-  }
-
-  /** Nested by Prisma, a transaction would lose its isolation level, and keep its local settings. So it starts as a new one. */
-  #nest(sql: JoinedPostgres, work: unknown, options: object): Promise<unknown> {
-    const run =
-      typeof work === 'function'
-        ? (work as () => unknown)
-        : (client: unknown) => runBatch(sql, client, work as PrismaPromise[]);
-    return new Promise((resolve, reject) => {
-      const start = (onNestedBegin: () => void): void => {
-        this.#starting = { sql: lenderOf(sql).borrow(), hasEnded: false, onNestedBegin };
-        void this.#client
-          .$transaction(run, { ...timeouts, ...options })
-          .then(resolve, reject)
-          .finally(onNestedBegin);
-      };
-      this.#turn = this.#turn
-        .then(() => new Promise<void>(start))
-        .catch(reject)
-        .then(() => (this.#starting = undefined));
     });
   }
 
@@ -168,6 +149,31 @@ class Bridge {
     this.#starting = undefined;
     return link;
   }
+}
+
+/** Makes nested transactions take turns and end their local settings. Prisma can nest in, and end, only the last of `open`. */
+function withNesting(client: PrismaClient, sql: JoinedPostgres, open: Open[], parent?: OrmNested): PrismaClient {
+  const run = (work: unknown, options: object | undefined, nested: OrmNested): Promise<unknown> => {
+    const outer = (open.at(-1) as Open).client;
+    const own: Open = { client: outer };
+    open.push(own);
+    const result = outer.$transaction(async (given) => {
+      own.client = given as PrismaClient;
+      try {
+        // Prisma would run an array in a transaction of its own.
+        if (typeof work !== 'function') return await runBatch(sql, given, work as PrismaPromise[]);
+        return (await work(withNesting(own.client, sql, open, nested))) as unknown;
+      } finally {
+        while (open.at(-1) !== own) await open.at(-1)?.ended;
+      }
+    }, options);
+    const remove = (): unknown => open.splice(open.indexOf(own), 1);
+    own.ended = result.then(remove, remove);
+    return result;
+  };
+  const $transaction = (work: unknown, options?: object): Promise<unknown> =>
+    nest(sql, (nested) => run(work, options, nested), parent);
+  return overriding(client, { $transaction });
 }
 
 /** The queries were made by the outer client, and are redirected to the transaction of this one. */
@@ -202,10 +208,8 @@ class BridgeClient extends EventEmitter {
 
   query(query: pg.QueryConfig): Promise<unknown> {
     const isFirst = this.#link === undefined;
-    const { sql, hasEnded, onNestedBegin } = (this.#link ??= this.#claim(query.text));
-    onNestedBegin?.();
-    const isBranch =
-      onNestedBegin === undefined && (isFirst || (hasEnded && ['COMMIT', 'ROLLBACK'].includes(query.text)));
+    const { sql, hasEnded } = (this.#link ??= this.#claim(query.text));
+    const isBranch = isFirst || (hasEnded && ['COMMIT', 'ROLLBACK'].includes(query.text));
     return isBranch ? Promise.resolve({ rowCount: 0 }) : sql.query(query);
   }
 

@@ -3,13 +3,16 @@
  * would on a pool, or makes the branch fail.
  *
  * A savepoint undoes all that followed it, whoever sent it. So the joined connection acts as a pool, and every statement arrives with
- * its borrower.
+ * its borrower. The transaction object of an ORM is one borrower, whose nested transactions are the ORM's own: see orm-nesting.ts.
  */
 import assert from 'node:assert';
 import { FreshReads, hasSnapshot, type SnapshotHost } from './fresh-reads.ts';
 import { IndirectUse, shapeOf } from './indirect-use.ts';
+import type { OrmNested } from './lender.ts';
+import { enclosingLevels, OrmNesting, runInLevel, untrack, type Level, type LocalSettings } from './orm-nesting.ts';
+import { SessionLocks, type LockHost } from './session-locks.ts';
 import type { Guard } from './sql-driver.ts';
-import { conflicts, traitsOf, type Traits } from './statement-traits.ts';
+import { conflicts, harmless, isSavepointCommand, isWriting, traitsOf, type Traits } from './statement-traits.ts';
 import { StatementTurns, type Access } from './statement-turns.ts';
 
 const levels = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'];
@@ -19,20 +22,14 @@ const commandPattern = new RegExp(
 );
 /** PostgreSQL's error for every statement after a failed one. */
 export const transactionFailed = '25P02';
-const sessionUnlock = /\b(?:pg_advisory_unlock\w*|release_lock|release_all_locks)\s*\(/i;
-const sessionLock = /\b(?:pg_(?:try_)?advisory_lock\w*|get_lock)\s*\(/i;
-const writing = /^(?:insert|update|delete|replace|merge|call)\b/;
-
-export interface Isolation extends Partial<Pick<SnapshotHost, 'sharedSnapshot' | 'restart'>> {
-  /** Undefined for the connection's level. */
-  readonly isolation: string | undefined;
-}
 
 export interface Statement<Result> {
   readonly text: string;
   readonly values?: unknown;
   /** In lower case with single spaces, or empty if it is no transaction command. */
   readonly command: string;
+  /** It comes from the transaction object of an ORM, which does not expect a pool. */
+  readonly isOfOrm: boolean;
   send(text: string): Promise<Result>;
 }
 
@@ -47,14 +44,26 @@ export interface Scope {
   rollBack(): Promise<unknown>;
 }
 
-export interface SavepointHost<Result> extends SnapshotHost {
+export interface SavepointHost<Result> extends SnapshotHost, LockHost {
+  /** The participant has the option `isolation`. */
+  readonly hasOwnIsolation: boolean;
+  /** SET TRANSACTION applies to the running transaction, and not to the next one. */
+  readonly setsRunningTransaction: boolean;
+  /** The application may still lock a table before the snapshot, so no query of the client's own may run. */
+  readonly awaitsSnapshot?: boolean;
   /** Of the branch. */
   isolation(): Promise<string>;
+  /** Changes the level of the branch, unless it has done work. */
+  trySetIsolation(level: string): Promise<void>;
+  /** For a nested transaction of an ORM, if the server has local settings. */
+  localSettings?(): LocalSettings;
   open(savepoint: string, isReadOnly: boolean): Promise<Scope>;
   /** What the driver returns for this command. */
   resultOf(command: string): Result;
-  /** It sees each statement first, and may refuse it. */
-  check?(text: string, isNested: boolean): void;
+  /** It sees each statement first, and may refuse it. Resolves to the text to send. */
+  before(text: string, isNested: boolean): Promise<string>;
+  /** The start of a nested statement that must run before any query of the client's own, if there is one. */
+  leadOf?(text: string): Statement<Result> | undefined;
 }
 
 interface Modes {
@@ -85,6 +94,26 @@ interface Nested extends Modes {
   hasOldSnapshot?: boolean;
 }
 
+/** A statement with what is known about its origin. */
+interface Call<Result> {
+  readonly borrower: Borrower;
+  readonly statement: Statement<Result>;
+  readonly enclosing: ReadonlySet<Level>;
+  readonly traits: () => Traits;
+}
+
+function callOf<Result>(borrower: Borrower, statement: Statement<Result>, enclosing: ReadonlySet<Level>): Call<Result> {
+  const { text, isOfOrm } = statement;
+  let known: Traits | undefined;
+  const traits = (): Traits => (known ??= isOfOrm && isSavepointCommand(text) ? harmless : traitsOf(text));
+  return { borrower, statement, enclosing, traits };
+}
+
+/** The rollback that must follow ends the settings too. */
+function unlessAborted(error: unknown): void {
+  if ((error as { code?: unknown }).code !== transactionFailed) throw error;
+}
+
 const overlapAdvice =
   'Run them one after another, and inside a transaction use only the object that its callback receives.';
 
@@ -93,7 +122,7 @@ export class Savepoints<Result> {
   readonly root: Borrower = { within: [], open: [], modes: {} };
   readonly #host: SavepointHost<Result>;
   readonly #guard: Guard;
-  readonly #turns: StatementTurns<Borrower>;
+  readonly #turns: StatementTurns<object>;
   /** The open transactions that have a savepoint, in the order of those. */
   readonly #started: Nested[] = [];
   #openCount = 0;
@@ -101,19 +130,20 @@ export class Savepoints<Result> {
   #level: string | undefined;
   readonly #indirect: IndirectUse;
   readonly #reads: FreshReads;
-  /** `guards`: a write has followed it. */
-  #sessionLock: 'none' | 'taken' | 'guards' = 'none';
+  readonly #locks: SessionLocks;
+  readonly #orms = new OrmNesting();
 
   constructor(host: SavepointHost<Result>, guard: Guard) {
     this.#host = host;
     this.#guard = guard;
     this.#indirect = new IndirectUse(guard, (names) => host.definitions(names, 'overlap'));
     this.#reads = new FreshReads(host, guard);
+    this.#locks = new SessionLocks(host, guard);
     const problem =
       'a statement overlaps with a nested transaction that stays open, and one connection cannot isolate them.';
     this.#turns = new StatementTurns(guard, () => guard.refuse(problem, overlapAdvice));
     guard.checkEnd = () => {
-      if (this.#openCount > 0)
+      if (this.#openCount > 0 || this.#orms.hasRunningCallback)
         throw guard.refuse(
           'a nested transaction was still open at the end.',
           'Await it, or end it with COMMIT or ROLLBACK.',
@@ -134,22 +164,68 @@ export class Savepoints<Result> {
   run(borrower: Borrower, statement: Statement<Result>): Promise<Result> {
     const [, verb, level] = commandPattern.exec(statement.command.replaceAll(/ ?, ?/g, ', ')) ?? [];
     const isConcurrent = this.#turns.current === borrower || this.#turns.isWaiting(borrower);
-    let known: Traits | undefined;
-    const traits = (): Traits => (known ??= traitsOf(statement.text));
-    const access = (): Access => (verb === undefined ? this.#accessOf(borrower, traits) : 'free');
-    const inspect = async (): Promise<unknown> => access() === 'conflicting' && this.#inspect(traits());
+    const call = callOf(borrower, statement, enclosingLevels());
+    const access = (): Access => (verb === undefined ? this.#accessOfCall(call) : 'free');
+    const inspect = async (): Promise<unknown> => access() === 'conflicting' && this.#inspect(call.traits());
     return this.#turns.run(borrower, { access, inspect }, async () => {
       // The branch may have ended while the statement waited.
       this.#guard.check();
-      if (verb === undefined) return this.#send(borrower, statement, traits);
+      if (verb === undefined) return this.#send(call);
       if (!['begin', 'start', 'set'].includes(verb))
         return this.#end(borrower, verb === 'commit' || verb === 'end', statement);
-      if (level !== undefined) await this.#requireLevel(level);
+      const isForBranch = verb === 'set' && this.#host.setsRunningTransaction;
+      if (level !== undefined) await this.#requireLevel(level, isForBranch);
       const wanted = { ...(level && { level }), ...(statement.command.includes('read only') && { isReadOnly: true }) };
       if (verb === 'set') Object.assign(borrower.open.at(-1) ?? borrower.modes, wanted);
       else this.#begin(borrower, wanted, isConcurrent);
       return this.#host.resultOf(verb);
     });
+  }
+
+  /** Gives the branch the isolation level of an ORM if that is still possible. Resolves to the borrower for the ORM's statements. */
+  async borrowAt(lender: Borrower, isolation: string | null | undefined): Promise<Borrower> {
+    if (!isolation) return lender;
+    const level = isolation.toLowerCase();
+    if (!levels.includes(level))
+      throw this.#guard.refuse(`the isolation level ${level} is unknown.`, `Use one of ${levels.join(', ')}.`);
+    return this.#inTurn(lender, async () => {
+      await this.#requireLevel(level, true);
+      return level === this.#level ? lender : { ...this.borrow(lender), modes: { level } };
+    });
+  }
+
+  async nest<T>(borrower: Borrower, work: (nested: OrmNested) => Promise<T>, parent?: OrmNested): Promise<T> {
+    const enclosing = enclosingLevels(parent as Level | undefined);
+    const open = async (): Promise<Level> =>
+      this.#orms.open(enclosing, this.#host.localSettings?.(), this.#othersOf(borrower).length > 0);
+    // It waits in a queue of its own, so that the borrower's statements can pass it.
+    const level = await this.#inTurn({}, open, () => this.#accessOfStart(borrower, enclosing, () => harmless));
+    const nested = Object.assign(level, {
+      commit: async () =>
+        level.settings && this.#inTurn(borrower, async () => level.settings?.end().catch(unlessAborted)),
+      detach: () => ((level.hasCallback = false), untrack(level)),
+    });
+    try {
+      return await runInLevel(level, () => work(nested));
+    } finally {
+      nested.detach();
+      this.#orms.close(level);
+      this.#turns.next();
+    }
+  }
+
+  #inTurn<T>(queue: object, work: () => Promise<T>, access = (): Access => 'free'): Promise<T> {
+    return this.#guard.run(() => this.#turns.run(queue, { access }, () => (this.#guard.check(), work())));
+  }
+
+  #accessOfCall({ borrower, enclosing, traits }: Call<Result>): Access {
+    const starts = borrower.open.some(({ scope }) => scope === undefined);
+    return starts ? this.#accessOfStart(borrower, enclosing, traits) : this.#accessOf(borrower, traits);
+  }
+
+  #accessOfStart(borrower: Borrower, enclosing: ReadonlySet<Level>, traits: () => Traits): Access {
+    const [ofPool, ofOrms] = [this.#accessOf(borrower, traits), this.#orms.accessOf(enclosing)];
+    return ofOrms === 'free' || ofPool === 'conflicting' ? ofPool : ofOrms;
   }
 
   #othersOf(borrower: Borrower): Nested[] {
@@ -162,7 +238,7 @@ export class Savepoints<Result> {
     const wanted = this.#indirect.known([traits()]);
     if (wanted === undefined) return 'conflicting';
     const isInTheWay = ({ scope, isReadOnly, statements, level = this.#level }: Nested): boolean => {
-      const done = this.#indirect.known(statements.values());
+      const done = traits() === harmless ? [] : this.#indirect.known(statements.values());
       if (scope?.hasSettings === true || isReadOnly === true || done === undefined) return true;
       return done.some((own) => wanted.some((other) => conflicts(own, other, hasSnapshot(level))));
     };
@@ -171,6 +247,7 @@ export class Savepoints<Result> {
 
   /** After a failure the statement counts as conflicting. */
   async #inspect(waiting: Traits): Promise<void> {
+    if (this.#host.awaitsSnapshot === true) return;
     try {
       await this.#indirect.load([waiting, ...this.#started.flatMap(({ statements }) => [...statements.values()])]);
     } catch (error) {
@@ -180,10 +257,15 @@ export class Savepoints<Result> {
     }
   }
 
-  async #requireLevel(level: string): Promise<void> {
-    this.#level ??= await this.#host.isolation();
+  /** The option `isolation` is a minimum, on which other code of the transaction may rely. */
+  async #requireLevel(level: string, isForBranch: boolean): Promise<void> {
+    const rise = levels.indexOf(level) - levels.indexOf(await this.#host.isolation());
+    const isOutermost = this.#openCount === 0 && this.#orms.innermost === undefined;
+    if (isForBranch && isOutermost && (rise > 0 || (rise < 0 && !this.#host.hasOwnIsolation)))
+      await this.#host.trySetIsolation(level);
+    this.#level = await this.#host.isolation();
     if (levels.indexOf(level) <= levels.indexOf(this.#level)) return;
-    const problem = `a nested transaction or an ORM cannot raise the isolation level, which is ${this.#level}.`;
+    const problem = `the isolation level is ${this.#level}, and cannot be raised in a nested transaction or after a query.`;
     throw this.#guard.refuse(problem, `Create the participant with isolation: '${level}'.`);
   }
 
@@ -196,27 +278,34 @@ export class Savepoints<Result> {
     this.#openCount++;
   }
 
-  async #send(borrower: Borrower, statement: Statement<Result>, traits: () => Traits): Promise<Result> {
+  async #send({ borrower, statement, enclosing, traits }: Call<Result>): Promise<Result> {
     const own = [...borrower.within.filter(({ isOpen }) => isOpen), ...borrower.open];
     const [innermost, others] = [own.at(-1), this.#othersOf(borrower)];
+    const isNested = innermost !== undefined || this.#orms.innermost !== undefined;
     borrower.hasFailedCommit = false;
-    this.#host.check?.(statement.text, innermost !== undefined);
+    if (this.#orms.note(enclosing) && /^\s*rollback\b/i.test(statement.text)) throw this.#refuseRollback();
     for (const other of others)
       other.isMixed ||=
         this.#indirect.known([traits()])?.every(({ kind, tables }) => kind === 'read' || tables?.length === 0) !== true;
     try {
-      for (const nested of own) await this.#enter(nested, traits());
+      let text = await this.#host.before(statement.text, innermost !== undefined);
+      const lead = isNested ? this.#host.leadOf?.(text) : undefined;
+      if (lead !== undefined) await this.#send(callOf(borrower, lead, enclosing));
+      for (const nested of own) await this.#enter(nested, traits(), enclosing);
       const wanted = innermost ?? borrower.modes;
-      if (wanted.isReadOnly === true && writing.test(traits().words))
+      if (wanted.isReadOnly === true && isWriting(traits()))
         throw this.#guard.refuse('a read-only transaction tried to write.', 'Remove the write, or the option.');
-      const { level, hasOldSnapshot }: Partial<Nested> = own[0] ?? borrower.modes;
-      const isStale = level === undefined || hasSnapshot(level) ? hasOldSnapshot : this.#reads.isOld(this.#level);
-      const text = isStale === true ? await this.#reads.withoutSnapshot(statement.text, traits()) : statement.text;
+      const [outermost] = own;
+      const { level } = outermost ?? borrower.modes;
+      const isStale =
+        level === undefined || hasSnapshot(level) ? outermost?.hasOldSnapshot : this.#reads.isOld(this.#level);
+      const onCurrent = (): void => void (outermost && (outermost.hasOldSnapshot = false));
+      if (isStale === true) text = await this.#reads.withoutSnapshot(text, traits(), onCurrent);
       await innermost?.scope?.prepareFor?.(statement);
+      await this.#orms.innermost?.settings?.prepareFor(statement);
       this.#reads.note(text);
-      const result = await statement.send(text);
-      this.#followSessionLock(text, traits);
-      return result;
+      const send = (): Promise<Result> => statement.send(text);
+      return await (statement.isOfOrm ? send() : this.#locks.around(statement, traits, isNested, send));
     } catch (error) {
       // In PostgreSQL, it has aborted their savepoints too.
       for (const other of others) other.isMixed = true;
@@ -224,30 +313,16 @@ export class Savepoints<Result> {
     }
   }
 
-  async #enter(nested: Nested, traits: Traits): Promise<void> {
+  async #enter(nested: Nested, traits: Traits, enclosing: ReadonlySet<Level>): Promise<void> {
     if (nested.scope === undefined) {
-      this.#level ??= await this.#host.isolation();
-      if (this.#savepoints === 0) await this.#reads.renew(this.#level);
+      this.#orms.overtake(enclosing);
+      this.#level = await this.#host.isolation();
       nested.hasOldSnapshot = this.#reads.isOld(this.#level);
       nested.scope = await this.#host.open(`dtp_nested_${++this.#savepoints}`, nested.isReadOnly === true);
       this.#started.push(nested);
     }
     if (nested.isMixed && /\brollback\b/.test(traits.words)) throw this.#refuseRollback();
     nested.statements.set(shapeOf(traits), traits);
-  }
-
-  /** The next holder of such a lock would not see the writes. The unlock has run, or the lock would stay on a pooled connection. */
-  #followSessionLock(text: string, traits: () => Traits): void {
-    const calls = (pattern: RegExp): boolean => pattern.test(text) && pattern.test(traits().words);
-    if (this.#sessionLock === 'none' && calls(sessionLock)) this.#sessionLock = 'taken';
-    if (this.#sessionLock === 'none') return;
-    if (['insert', 'write'].includes(traits().kind) && (traits().tables !== null || writing.test(traits().words)))
-      this.#sessionLock = 'guards';
-    if (this.#sessionLock === 'taken' || !calls(sessionUnlock)) return;
-    throw this.#guard.refuse(
-      'a session lock was released before the commit of the writes that it guards.',
-      'Use a lock that ends with the transaction: SELECT … FOR UPDATE, or pg_advisory_xact_lock.',
-    );
   }
 
   async #end(borrower: Borrower, commits: boolean, statement: Statement<Result>): Promise<Result> {

@@ -9,6 +9,8 @@ import { noteSuccess } from '../layers/join/suspects.ts';
 import type { DtpError } from '../wire/errors.ts';
 import type { BranchGuard, SqlConnection, SqlDriver } from './sql-driver.ts';
 
+const attemptsBeforeRefusal = 8;
+
 export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   readonly handle: Handle;
   readonly session: string | undefined;
@@ -97,6 +99,13 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
     return (this.#refusal ??= participantError('invalid-argument', this.#participant, problem, advice, cause));
   }
 
+  retryAtFirst(problem: string, advice: string): void {
+    if ((this.#context.attempt ?? Infinity) >= attemptsBeforeRefusal) return;
+    const error = participantError('conflict', this.#participant, problem, advice);
+    this.#context.retry(error);
+    throw error;
+  }
+
   endWork(): void {
     if (this.#state === 'active') this.#state = 'ended';
     if (this.#refusal !== null) throw this.#refusal;
@@ -107,9 +116,9 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   async prepare(): Promise<void> {
     this.endWork();
     if (this.#state !== 'ended') throw usedTooLate(this.#participant);
-    if (this.#decides) return;
-    this.#state = 'uncertain';
     try {
+      if (this.#decides) return await this.#connection.mark?.();
+      this.#state = 'uncertain';
       await this.#connection.prepare(this.#name);
       if (this.#state === 'uncertain') this.#state = 'prepared';
     } catch (error) {

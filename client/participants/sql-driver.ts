@@ -31,6 +31,8 @@ export interface SqlConnection<Handle> {
   /** Starts the transaction and inserts its marker. The server gives up on a statement or a silent client after `limitMs`. */
   begin(branch: string, lockTimeoutMs: number, limitMs: number): Promise<void>;
   handle(guard: BranchGuard): Handle;
+  /** Inserts the marker of a deciding branch, if that was put off. */
+  mark?(): Promise<void>;
   /** Commits a deciding branch durably. */
   commit?(): Promise<void>;
   /** Waits until a deciding branch has ended, and says durably whether its marker exists. */
@@ -70,6 +72,8 @@ export interface Guard {
   refuseEnding(statement: string, cause?: unknown): DtpError;
   /** The same for any other misuse. */
   refuse(problem: string, advice: string, cause?: unknown): DtpError;
+  /** In the first few attempts, throws and makes the function run again. It is for a problem that depends on other transactions. */
+  retryAtFirst?(problem: string, advice: string): void;
   /** Called when the work ends. It throws if the branch must not commit. */
   checkEnd?: () => void;
 }

@@ -20,6 +20,14 @@ const firstName = new RegExp(name, 'u');
 const locking = /\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b|\block\s+in\s+share\b/g;
 const namedLock = /\b(?:pg_(?:try_)?advisory\w+|get_lock)\s*\(/;
 
+/** The traits of a statement that uses no table. */
+export const harmless: Traits = { kind: 'read', tables: [], words: '' };
+
+export const isSavepointCommand = (text: string): boolean =>
+  /^\s*(?:savepoint|release|rollback\s+to)\s[^;]*[\s;]*$/i.test(text);
+
+export const isWriting = ({ words }: Traits): boolean => /^(?:insert|update|delete|replace|merge|call)\b/.test(words);
+
 export function traitsOf(text: string): Traits {
   const words = text.replaceAll(inert, ' ').replaceAll(/["`]/g, '').toLowerCase().trim();
   const tables = [...words.matchAll(tableList)].flatMap(([, list = '']) =>

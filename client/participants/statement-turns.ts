@@ -6,12 +6,15 @@
  */
 import type { Guard } from './sql-driver.ts';
 
-/** `independent`: another's transaction is open, but the statement does not conflict with it. */
-export type Access = 'free' | 'independent' | 'conflicting';
+/**
+ * With `independent`, another's transaction is open, but the statement does not conflict with it. With `overtaking`, a transaction
+ * should start after the open one, but can also start inside it.
+ */
+export type Access = 'free' | 'independent' | 'overtaking' | 'conflicting';
 
 interface Turn {
   readonly access: () => Access;
-  readonly inspect: () => Promise<unknown>;
+  readonly inspect?: (() => Promise<unknown>) | undefined;
   readonly start: () => Promise<void>;
   readonly reject: (error: Error) => void;
 }
@@ -55,16 +58,17 @@ export class StatementTurns<Borrower> {
           reject(error as Error);
         }
         this.current = undefined;
-        this.#next();
+        this.next();
       };
       const turns = this.#waiting.get(borrower) ?? [];
       turns.push({ access, inspect, start, reject });
       this.#waiting.set(borrower, turns);
-      this.#next();
+      this.next();
     });
   }
 
-  #next(): void {
+  /** Call it when the access of a waiting statement may have changed. */
+  next(): void {
     if (this.current !== undefined || this.#isInspecting) return;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -75,15 +79,16 @@ export class StatementTurns<Borrower> {
 
   async #inspect(): Promise<void> {
     this.#isInspecting = true;
-    for (const [turn] of this.#waiting.values()) await turn?.inspect();
+    for (const [turn] of this.#waiting.values()) await turn?.inspect?.();
     this.#isInspecting = false;
     if (this.#last === undefined || !this.#tryStart(this.#last)) this.#stalled(false);
   }
 
-  #tryStart(borrower: Borrower, isShared = this.#isShared): boolean {
+  #tryStart(borrower: Borrower, isShared = this.#isShared, mayOvertake = false): boolean {
     const turns = this.#waiting.get(borrower) ?? [];
     const access = turns[0]?.access();
-    if (access !== 'free' && !(access === 'independent' && isShared)) return false;
+    const mayStart = { free: true, independent: isShared, overtaking: mayOvertake, conflicting: false };
+    if (access === undefined || !mayStart[access]) return false;
     if (turns.length === 1) this.#waiting.delete(borrower);
     this.#isShared = isShared;
     this.current = this.#last = borrower;
@@ -92,7 +97,7 @@ export class StatementTurns<Borrower> {
   }
 
   #stalled(isFinal: boolean): void {
-    for (const borrower of this.#waiting.keys()) if (this.#tryStart(borrower, true)) return;
+    for (const borrower of this.#waiting.keys()) if (this.#tryStart(borrower, true, isFinal)) return;
     if (!isFinal) return void (this.#timer = this.#clock.after(refuseAfterMs, () => this.#stalled(true)));
     for (const turns of this.#waiting.values()) for (const { reject } of turns) reject(this.#refuse());
     this.#waiting.clear();

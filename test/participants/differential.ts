@@ -1,74 +1,14 @@
-/** Generates ORM programs from a seed, and runs each on a pool and on a joined connection. */
+/**
+ * Generates ORM programs from a seed, and compares a joined connection with a reference.
+ *
+ * Drizzle and Kysely get what poses as a pool, so their reference is a pool. The other ORMs get a transaction, so their reference is
+ * the ORM's own transaction, with the exceptions that `interpret` makes. A refusal is a failure if a release got the right result.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import fc from 'fast-check';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { mariadbPool, SqlServers } from '../../bench/participants/sql-servers.ts';
-import { open } from '../../client/index.ts';
-import { mysql } from '../../client/participants/mysql.ts';
-import { postgres } from '../../client/participants/postgres.ts';
-import { requireLibrary } from '../libraries.ts';
-import { orms } from './orms.ts';
-
-const tables = `
-  CREATE TABLE authors (id varchar(64) PRIMARY KEY, n int NOT NULL DEFAULT 0);
-  CREATE TABLE books (id varchar(64) PRIMARY KEY, "authorId" varchar(64));
-  CREATE TABLE counter (n int); CREATE TABLE news (id varchar(64) PRIMARY KEY, n int);
-  CREATE VIEW writers AS SELECT * FROM authors; CREATE VIEW bulletin AS SELECT * FROM news;
-  CREATE VIEW digest AS SELECT id, count(*) AS n FROM bulletin GROUP BY id; CREATE TABLE applications (id varchar(64))`;
-const mysqlOnly = `
-  CREATE FUNCTION census() RETURNS int READS SQL DATA RETURN (SELECT count(*) FROM writers);
-  CREATE TRIGGER admit AFTER INSERT ON applications FOR EACH ROW INSERT INTO authors (id) VALUES (NEW.id)`;
-const postgresOnly = `
-  CREATE TABLE prizes (author varchar(64) REFERENCES authors INITIALLY DEFERRED);
-  CREATE FUNCTION census() RETURNS bigint LANGUAGE sql AS $$ SELECT count(*) FROM writers $$;
-  CREATE FUNCTION admit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO authors (id) VALUES (NEW.id); RETURN NEW; END $$;
-  CREATE TRIGGER admit AFTER INSERT ON applications FOR EACH ROW EXECUTE FUNCTION admit();
-  CREATE FUNCTION become(tenant text) RETURNS text LANGUAGE sql AS $$ SELECT set_config('app.user', tenant, true) $$`;
-
-/** Starts the servers for a test file. Returns a function that sets an ORM up for one test, on empty tables. */
-export function useOrms() {
-  const admins = {};
-  let servers;
-  const loginOf = (dialect) =>
-    dialect === 'mysql'
-      ? { host: '127.0.0.1', port: servers.ports.mariadb, user: 'root', database: 'shop' }
-      : { host: '127.0.0.1', port: servers.ports.postgres, user: 'postgres', database: 'postgres' };
-  const poolOf = (dialect, options) =>
-    dialect === 'mysql'
-      ? mariadbPool(servers.ports, options)
-      : new (requireLibrary('pg').Pool)(loginOf(dialect)).on('error', () => {});
-  beforeAll(async () => {
-    servers = await SqlServers.start();
-    await servers.allowPreparedTransactions();
-    Object.assign(admins, { postgres: poolOf('postgres'), mysql: poolOf('mysql', { multipleStatements: true }) });
-    await admins.postgres.query(`${tables}; ${postgresOnly}`);
-    await admins.mysql.query(tables.replaceAll('"', '`'));
-    await admins.mysql.query(mysqlOnly);
-  });
-  afterAll(async () => {
-    await Promise.all(Object.values(admins).map((pool) => pool.end()));
-    await servers?.stop();
-  });
-  return async (name, dialect, options = {}, ormOptions = {}) => {
-    const [db, pool] = [await open(':memory:', { timeoutMs: 60_000 }), poolOf(dialect)];
-    const participant = (dialect === 'mysql' ? mysql : postgres)(pool, { name: dialect, ...options });
-    const own = { dialect, login: loginOf(dialect), pool, participant };
-    const orm = { ...own, ...(await orms[name](own, ormOptions)) };
-    onTestFinished(() =>
-      db
-        .close()
-        .then(orm.close)
-        .then(() => pool.end()),
-    );
-    const elsewhere = (text) => admins[dialect].query(text).then((result) => result.rows ?? result[0]);
-    const reset = () =>
-      elsewhere('DELETE FROM books; DELETE FROM authors; DELETE FROM counter; INSERT INTO counter VALUES (0)');
-    const ids = async () => (await elsewhere('SELECT id FROM authors')).map(({ id }) => id).sort();
-    const joined = (work) => db.transaction(async (tx) => work(await orm.on(await tx.join(orm.participant)), tx));
-    await reset();
-    return { ...orm, isolation: options.isolation, elsewhere, reset, ids, joined };
-  };
-}
+import { expect, it } from 'vitest';
+import { fifthRelease, fourthRelease } from '../compat/released.ts';
+import { orms, poolUsers } from './orms.ts';
 
 class Declined extends Error {}
 
@@ -110,6 +50,9 @@ export const steps = {
   duplicate: (orm, on, id) => orm.query(on, `INSERT INTO authors (id) VALUES ('${id}'), ('${id}')`),
   caughtDuplicate: (orm, on, id) => steps.duplicate(orm, on, id).catch(() => 'caught'),
   insertOutside: (orm, _, id, root) => orm.query(root, `INSERT INTO authors (id) VALUES ('${id}')`).then(() => {}),
+  countOutside: (orm, _, id, root) => countOf(orm, root, 'authors'),
+  readUnion: (orm, on) => orm.query(on, 'SELECT id FROM authors UNION SELECT id FROM books ORDER BY id LIMIT 9'),
+  readFunction: (orm, on) => orm.query(on, 'SELECT census() AS n FROM counter'),
   readNews: readNewsFrom('news'),
   readNewsInView: readNewsFrom('bulletin'),
   readNewsInGroups: readNewsFrom('digest'),
@@ -120,24 +63,32 @@ export const steps = {
   triggerBeside: readBeside('applications', 'SELECT count(*) AS n FROM authors'),
   /** Whoever gets the lock next must see the row. */
   async insertUnderLock(orm, on, id) {
-    const [lock, unlock] =
+    const [lock, unlock, isFree] =
       orm.dialect === 'mysql'
-        ? ["GET_LOCK('a', 0)", "RELEASE_LOCK('a')"]
-        : ['pg_try_advisory_lock(1)', 'pg_advisory_unlock(1)'];
+        ? ["GET_LOCK('a', 0)", "RELEASE_LOCK('a')", "IS_FREE_LOCK('a')"]
+        : ['pg_try_advisory_lock(1)', 'pg_advisory_unlock(1)', 'pg_try_advisory_xact_lock(1)'];
     await orm.query(on, `SELECT ${lock}`);
     await orm.nest(on, (inner) => orm.insert(inner, id));
     await orm.query(on, `SELECT ${unlock}`);
-    return (await orm.ids()).includes(id);
+    if (!poolUsers.includes(orm.name)) return 'unlocked';
+    const [{ n }] = await orm.elsewhere(`SELECT ${isFree} AS n`);
+    return Number(n) === 0 || (await orm.ids()).includes(id);
   },
   setLocal: (orm, on, id) => orm.query(on, `SET LOCAL app.tenant = '${id}'`).then(() => {}),
   setConfig: (orm, on) => orm.query(on, "SELECT set_config('TimeZone', 'Asia/Tokyo', true)"),
   setInFunction: (orm, on, id) => orm.query(on, `SELECT become('${id}')`),
   readSettings: (orm, on) => orm.query(on, `SELECT ${settings} AS settings`),
+  /** The foreign key is violated when the nested transaction commits, but not at the end. */
+  async mendDeferred(orm, on, id) {
+    await orm.nest(on, (inner) => orm.query(inner, `INSERT INTO prizes VALUES ('${id}')`)).catch(() => {});
+    await orm.insert(on, id);
+  },
   breakDeferred: (orm, on) => orm.query(on, "INSERT INTO prizes VALUES ('nobody')").then(() => {}),
 };
 
-/** The result of a program does not depend on the order of its concurrent parts. */
+/** An array of parts runs concurrently. The result of a program does not depend on their order. */
 function programs(name, dialect) {
+  const isPool = poolUsers.includes(name);
   const ifPostgres = (...names) => (dialect === 'postgres' ? names : []);
   const list = (item, maxLength) => fc.array(item, { minLength: 1, maxLength, size: 'max' });
   const rarely = (usual, rare, weight) => fc.oneof({ arbitrary: usual, weight }, { arbitrary: rare, weight: 1 });
@@ -146,97 +97,135 @@ function programs(name, dialect) {
     fc.constantFrom('read committed', 'repeatable read', 'serializable'),
     12,
   );
-  const transaction = (item, level = fc.constant(undefined)) =>
-    fc.record({ body: list(item, 4), level, isDeclined: fc.constantFrom(false, false, true) });
+  const transaction = (item, level = fc.constant(undefined), isOnRoot = fc.constant(false)) =>
+    fc.record({ body: list(item, 4), level, isOnRoot, isDeclined: fc.constantFrom(false, false, true) });
   const plain = fc.constantFrom(
     'insert',
     'increment',
+    ...(isPool ? [] : ['insertOutside', 'countOutside']),
     ...ifPostgres('setLocal', 'setConfig', 'setInFunction', 'readSettings'),
   );
-  const failing = fc.constantFrom('duplicate', 'caughtDuplicate', ...ifPostgres('breakDeferred'));
-  const commuting = rarely(plain, failing, 7);
+  // Most of these end an ORM's own transaction, and the rest of the program with it.
+  const failing = fc.constantFrom('duplicate', 'duplicate', 'caughtDuplicate', ...ifPostgres('breakDeferred'));
+  const commuting = rarely(plain, failing, isPool ? 7 : 20);
+  const reading = fc.constantFrom('count', 'readUnion', 'readFunction');
+  // Knex waits for ever if a nested transaction starts another on the outer object, and Prisma refuses that.
+  const deeper = transaction(plain, undefined, ['TypeORM', 'Sequelize'].includes(name) ? fc.boolean() : undefined);
   // Kysely cannot nest.
-  const inner = rarely(
-    commuting,
-    name === 'Kysely' ? fc.constant('count') : fc.oneof(fc.constant('count'), transaction(plain)),
-    3,
-  );
+  const inner = rarely(commuting, name === 'Kysely' ? reading : fc.oneof(reading, deeper), 2);
+  // A plain statement beside an ORM's savepoint may run before it or inside it.
+  const beside = fc.constantFrom('insert', ...ifPostgres('readSettings'));
   const part = fc.oneof(
-    fc.constantFrom('insert', 'count', 'readNews', 'readNews', ...ifPostgres('readSettings')),
+    fc.constantFrom('insert', 'count', 'readNews', 'readNews', ...ifPostgres('readSettings', 'mendDeferred')),
     rarely(transaction(inner, anyLevel), transaction(fc.constantFrom('insert', 'insertOutside')), 6),
-    list(rarely(transaction(commuting), fc.constantFrom('insert', ...ifPostgres('readSettings')), 2), 3),
+    list(isPool ? rarely(transaction(commuting), beside, 2) : transaction(inner), 3),
   );
   return list(part, 5).map((parts) => [...parts, ...ifPostgres('readSettings')]);
 }
 
-/** Programs with views, functions, triggers and session locks. Many are refused, which would hide the rest of a longer program. */
+/** Programs with views, functions, triggers and session locks. Some are refused, which would hide the rest of a longer program. */
 const indirectPrograms = fc.tuple(
   fc.constantFrom([], 'insert', 'count', 'readNews'),
   fc.constantFrom(...Object.keys(steps).filter((step) => /^readNewsIn|Beside$|Lock$/.test(step))),
 );
 
-/** Resolves to all that the program has seen. An array of parts runs concurrently. */
-async function interpret(orm, root, program) {
+const settingOf = { setLocal: 'app.tenant', setConfig: 'timezone', setInFunction: 'app.user' };
+let savepoints = 0;
+
+/** Sequelize 6 confuses the savepoints of a transaction and its children, so a rollback can keep rows. */
+function keepSavepoint(transaction) {
+  const { name } = transaction;
+  Object.defineProperty(transaction, 'name', { get: () => name, set() {} });
+  transaction.savepoints.length = 100 * ++savepoints;
+}
+
+/**
+ * Resolves to all that the program has seen. `isOwn`: it runs in the ORM's own transaction, and makes the two exceptions by hand.
+ * Overlapping nested transactions take turns, and a nested SET LOCAL ends with its transaction.
+ */
+async function interpret(orm, root, program, isOwn = false) {
   const seen = {};
-  const inOrder = async (parts, on, id) => {
-    for (const [i, part] of parts.entries()) await perform(part, on, `${id}.${i}`);
+  const inOrder = async (parts, on, id, settings, separator = '.') => {
+    for (const [i, part] of parts.entries()) await perform(part, on, `${id}${separator}${i}`, settings);
   };
-  async function perform(part, on, id) {
-    if (Array.isArray(part)) return Promise.all(part.map((each, i) => perform(each, on, `${id}-${i}`)));
+  /** `settings` has the local settings of the enclosing transaction. */
+  async function perform(part, on, id, settings) {
+    if (Array.isArray(part) && isOwn) return inOrder(part, on, id, settings, '-');
+    if (Array.isArray(part)) return Promise.all(part.map((each, i) => perform(each, on, `${id}-${i}`, settings)));
+    if (typeof part === 'string' && part in settingOf)
+      settings[settingOf[part]] = part === 'setConfig' ? "'Asia/Tokyo'" : `'${id}'`;
     if (typeof part === 'string') return (seen[id] = await steps[part](orm, on, id, root));
+    const inside = { ...settings };
     const work = async (inner) => {
+      if (isOwn && orm.name === 'Sequelize') keepSavepoint(inner);
       if (part.level && orm.dialect === 'postgres' && orm.isolation === undefined)
         seen[`${id} level`] = await orm.query(inner, "SELECT current_setting('transaction_isolation')");
-      await inOrder(part.body, inner, id);
+      await inOrder(part.body, inner, id, inside);
       if (part.isDeclined) throw new Declined();
     };
-    return (seen[id] = await orm.nest(on, work, part.level).then(
+    seen[id] = await orm.nest(part.isOnRoot ? root : on, work, part.level).then(
       () => 'committed',
       (error) => (error instanceof Declined ? 'declined' : 'failed'),
-    ));
+    );
+    for (const name of isOwn && seen[id] === 'committed' ? Object.keys(inside) : [])
+      await orm.query(on, `SET LOCAL "${name}" TO ${settings[name] ?? 'DEFAULT'}`);
   }
-  await inOrder(program, root, 'step');
+  await inOrder(program, root, 'step', {});
   return seen;
 }
 
 const textOf = (error) => (error ? `${error.message} ${textOf(error.cause ?? error.original)}` : '');
+const refusal = /isolation level|overlaps with|older snapshot|session lock/;
 
-export function compareWithPools(setUp, seeds: readonly number[], moreModes = []) {
-  const modes = [['postgres', {}], ['postgres', { prepare: false }], ['mysql', {}], ...moreModes];
-  const cases = Object.keys(orms)
+function failureOf(error) {
+  if (refusal.test(textOf(error))) return 'refused';
+  return /duplicate|foreign ?key|aborted/i.test(textOf(error)) ? 'failed' : textOf(error);
+}
+
+/** Resolves to whether the program has run to its end on the joined connection. */
+export async function expectReference(orm, program) {
+  const resultOf = async (run) => {
+    await orm.reset();
+    const outcome = await run().then(
+      (seen) => ({ seen }),
+      (error) => ({ failure: failureOf(error) }),
+    );
+    return { ...outcome, ids: await orm.ids(), counter: await orm.elsewhere('SELECT n FROM counter') };
+  };
+  const reference = await resultOf(() =>
+    poolUsers.includes(orm.name)
+      ? interpret(orm, orm.outside, program)
+      : orm.nest(orm.outside, (own) => interpret(orm, own, program, true), orm.isolation),
+  );
+  expect(reference.failure ?? 'failed').toBe('failed');
+  const work = (handle) => interpret(orm, handle, program);
+  const [joined, text] = [await resultOf(() => orm.joined(work)), JSON.stringify(program)];
+  if (joined.failure !== 'refused' || !poolUsers.includes(orm.name)) {
+    expect(joined, `${text}`).toEqual(reference);
+    return joined.failure === undefined;
+  }
+  expect(joined, `${text}`).toEqual({ failure: 'refused', ids: [], counter: [{ n: 0 }] });
+  for (const commit of [fourthRelease, fifthRelease])
+    expect(await resultOf(() => orm.joinedIn(commit, work)), `${commit} runs ${text}`).not.toEqual(reference);
+  return false;
+}
+
+export const cases = (modes) =>
+  Object.keys(orms)
     .flatMap((name) => modes.map((mode) => [name, ...mode]))
     .filter(([name, dialect]) => name !== 'Prisma' || dialect === 'postgres');
-  it.each(cases)('%s on %s %j gives the rows of a pool, or refuses with the cause', async (name, dialect, options) => {
+
+export function compareWithReferences(setUp, seeds: readonly number[], modes) {
+  it.each(cases(modes))('%s on %s %j gives the result of its reference', async (name, dialect, options) => {
     const orm = await setUp(name, dialect, options);
-    const resultOf = async (run) => {
-      await orm.reset();
-      const outcome = await run().then(
-        (seen) => ({ seen }),
-        (error) => ({ refusal: textOf(error) }),
-      );
-      return { ...outcome, ids: await orm.ids(), counter: await orm.elsewhere('SELECT n FROM counter') };
-    };
-    const refused = {
-      refusal: expect.stringMatching(/isolation level|overlaps with|older snapshot|session lock/),
-      ids: [],
-      counter: [{ n: 0 }],
-    };
-    const isEqual = async (arbitrary, seed) => {
-      const [program] = fc.sample(arbitrary, { seed, numRuns: 1, unbiased: true });
-      const pooled = await resultOf(() => interpret(orm, orm.outside, program));
-      const joined = await resultOf(() => orm.joined((handle) => interpret(orm, handle, program)));
-      expect(pooled.refusal).toBeUndefined();
-      expect(joined, `seed ${seed}: ${JSON.stringify(program)}`).toEqual(
-        joined.refusal === undefined ? pooled : refused,
-      );
-      return joined.refusal === undefined;
-    };
-    let equal = 0;
+    const run = (arbitrary, seed) =>
+      expectReference(orm, fc.sample(arbitrary, { seed, numRuns: 1, unbiased: true })[0]);
+    let finished = 0;
     for (const seed of seeds) {
-      if (await isEqual(programs(name, dialect), options.prepare === false ? -seed : seed)) equal++;
-      if (seed % 2 === 0) await isEqual(indirectPrograms, 1_000 * seed + name.charCodeAt(1));
+      if (await run(programs(name, dialect), options.prepare === false ? -seed : seed)) finished++;
+      if (seed % 3 === 0) await run(indirectPrograms, 1_000 * seed + name.charCodeAt(1));
     }
-    // Refusing everything would be no solution.
-    expect(equal).toBeGreaterThanOrEqual(options.isolation === undefined ? seeds.length / 2 : 1);
+    // Programs that fail in both places compare little.
+    expect(finished).toBeGreaterThanOrEqual(seeds.length / 4);
   });
 }

@@ -5,7 +5,7 @@ import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2';
 import { drizzle as drizzlePostgres } from 'drizzle-orm/node-postgres';
 import { integer, pgTable, text } from 'drizzle-orm/pg-core';
 import { Kysely, MysqlDialect, PostgresDialect, sql as kyselySql } from 'kysely';
-import { knexOn, sequelizeOn, typeormOn } from '../../client/participants/orms.ts';
+import * as adapters from '../../client/participants/orms.ts';
 import { prisma } from '../../client/participants/prisma.ts';
 import { requireLibrary } from '../libraries.ts';
 
@@ -17,14 +17,20 @@ export function prismaClient(config) {
 const nest = (orm, work, isolationLevel) => orm.transaction(work, isolationLevel && { isolationLevel });
 const rowsOf = (result) => result.rows ?? result[0];
 
-/** `outside` is the ORM on a pool. `values` runs a query whose result depends on the ORM's conversions. */
+/** On a joined connection, these get a pool. The others get a transaction. */
+export const poolUsers = ['Drizzle', 'Kysely'];
+
+/**
+ * `outside` is the ORM on a pool. `values` runs a query whose result depends on the ORM's conversions. `on` takes the adapters of
+ * another release as its second argument.
+ */
 export const orms = {
   Knex({ dialect, login }) {
     const connection = { ...login, timezone: '+05:00', supportBigNumbers: true };
     const knex = requireLibrary('knex')({ client: dialect === 'mysql' ? 'mysql2' : 'pg', connection });
     return {
       outside: knex,
-      on: (sql) => knexOn(sql, knex),
+      on: (sql, { knexOn } = adapters) => knexOn(sql, knex),
       insert: (trx, id) => trx('authors').insert({ id }),
       nest,
       query: (trx, text) => trx.raw(text).then(rowsOf),
@@ -42,7 +48,7 @@ export const orms = {
     );
     return {
       outside: undefined,
-      on: (sql) => sequelizeOn(sql, sequelize),
+      on: (sql, { sequelizeOn } = adapters) => sequelizeOn(sql, sequelize),
       insert: (transaction, id) => Author.create({ id }, { transaction }),
       nest: (transaction, work, level) =>
         sequelize.transaction({ transaction, ...(level && { isolationLevel: level.toUpperCase() }) }, work),
@@ -64,7 +70,7 @@ export const orms = {
     }).initialize();
     return {
       outside: source.manager,
-      on: (sql) => typeormOn(sql, source),
+      on: (sql, { typeormOn } = adapters) => typeormOn(sql, source),
       insert: (manager, id) => manager.save(Author, { id }),
       nest: (manager, work, level) =>
         level ? manager.transaction(level.toUpperCase(), work) : manager.transaction(work),
@@ -81,7 +87,7 @@ export const orms = {
         : [drizzlePostgres, pgTable('authors', { id: text(), n: integer() })];
     return {
       outside: on(pool),
-      on,
+      on: (sql) => on(sql),
       insert: (orm, id) => orm.insert(authors).values({ id }),
       nest,
       query: (orm, text) => orm.execute(text).then(rowsOf),

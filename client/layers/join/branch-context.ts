@@ -11,6 +11,7 @@ export function contextOf(
 ): BranchContext {
   return {
     signal: attempt.signal,
+    attempt: attempt.number,
     remainingMs: () => attempt.remainingMs,
     retry: (cause) => attempt.retry(cause),
     recorded,

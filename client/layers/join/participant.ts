@@ -98,6 +98,8 @@ export interface Branch<Handle = unknown> {
 export interface BranchContext {
   /** Aborted when the attempt has ended. */
   readonly signal: AbortSignal;
+  /** @internal The number of the attempt, from 1. */
+  readonly attempt?: number;
   /** The time until the transaction's deadline. */
   remainingMs(): number;
   /** Ends the attempt and runs the transaction's function again, as after a conflict. */

@@ -1,0 +1,101 @@
+/**
+ * The transactions that an ORM nests in its own. The ORM sends the savepoints, and any statement belongs to the latest of them, as in
+ * the ORM's own transaction. This module adds two things: overlapping transactions take turns, and local settings end with theirs.
+ *
+ * A transaction that starts inside the callback of another must not wait for it. TypeORM passes the same object to every callback, so
+ * only the async context tells the two cases apart. Tracking it slows every promise in the process, so it is on only while needed.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+
+export interface LocalSettings {
+  /** It has changed settings, which would apply to the statements of others. */
+  readonly hasSettings: boolean;
+  /** It sees each statement first. */
+  prepareFor(statement: { readonly text: string; readonly values?: unknown }): Promise<void>;
+  /** Restores the earlier values. */
+  end(): Promise<void>;
+}
+
+export interface Level {
+  /** The transactions in which it began, of any connection. */
+  readonly ancestors: ReadonlySet<Level>;
+  readonly settings: LocalSettings | undefined;
+  hasCallback: boolean;
+  /** Another transaction has stopped waiting for it. */
+  isOvertaken: boolean;
+  /** It began beside an open transaction. */
+  readonly isOvertaking: boolean;
+  /** A rollback would undo the work of another transaction. */
+  isMixed: boolean;
+}
+
+const none: ReadonlySet<Level> = new Set();
+const context = new AsyncLocalStorage<ReadonlySet<Level>>();
+const tracked = new Set<Level>();
+
+/** The transactions to which the calling code belongs. */
+export function enclosingLevels(parent?: Level): ReadonlySet<Level> {
+  const current = context.getStore() ?? none;
+  return parent === undefined ? current : new Set([...current, ...parent.ancestors, parent]);
+}
+
+/** Call `untrack` when no more code of the transaction can run. */
+export function runInLevel<T>(level: Level, work: () => T): T {
+  tracked.add(level);
+  return context.run(new Set([...level.ancestors, level]), work);
+}
+
+export function untrack(level: Level): void {
+  if (tracked.delete(level) && tracked.size === 0) context.disable();
+}
+
+/** The open transactions of one connection. */
+export class OrmNesting {
+  /** In the order of their savepoints. */
+  readonly #open: Level[] = [];
+
+  get innermost(): Level | undefined {
+    return this.#open.at(-1);
+  }
+
+  get hasRunningCallback(): boolean {
+    return this.#open.some(({ hasCallback }) => hasCallback);
+  }
+
+  /** Whether a transaction that starts inside `enclosing` must wait, and whether it may overtake the others if they stall. */
+  accessOf(enclosing: ReadonlySet<Level>): 'free' | 'overtaking' | 'conflicting' {
+    const others = this.#othersOf(enclosing);
+    if (others.some(({ settings }) => settings?.hasSettings === true)) return 'conflicting';
+    return others.every(({ isOvertaken }) => isOvertaken) ? 'free' : 'overtaking';
+  }
+
+  /** Notes that a transaction starts inside `enclosing`. True if others are open. */
+  overtake(enclosing: ReadonlySet<Level>): boolean {
+    const others = this.#othersOf(enclosing);
+    for (const other of others) other.isOvertaken = other.isMixed = true;
+    return others.length > 0;
+  }
+
+  open(ancestors: ReadonlySet<Level>, settings: LocalSettings | undefined, isBesideOthers: boolean): Level {
+    const isOvertaking = this.overtake(ancestors) || isBesideOthers;
+    const level = { ancestors, settings, isOvertaking, hasCallback: true, isOvertaken: false, isMixed: false };
+    this.#open.push(level);
+    return level;
+  }
+
+  close(level: Level): void {
+    const index = this.#open.indexOf(level);
+    for (const later of this.#open.slice(index + 1)) later.isMixed ||= later.isOvertaking;
+    this.#open.splice(index, 1);
+  }
+
+  /** Notes a statement that was sent inside `enclosing`. Returns whether a rollback there would undo the work of others. */
+  note(enclosing: ReadonlySet<Level>): boolean {
+    for (const other of this.#othersOf(enclosing)) other.isMixed ||= other.isOvertaking;
+    return (this.#open.findLast((level) => enclosing.has(level)) ?? this.innermost)?.isMixed === true;
+  }
+
+  #othersOf(enclosing: ReadonlySet<Level>): Level[] {
+    return this.#open.filter((level) => !enclosing.has(level));
+  }
+}
