@@ -179,7 +179,7 @@ const refusal = /isolation level|overlaps with|older snapshot|session lock/;
 
 function failureOf(error) {
   if (refusal.test(textOf(error))) return 'refused';
-  return /duplicate|foreign ?key|aborted/i.test(textOf(error)) ? 'failed' : textOf(error);
+  return /duplicate|foreign ?key|aborted|already closed/i.test(textOf(error)) ? 'failed' : textOf(error);
 }
 
 /** Resolves to whether the program has run to its end on the joined connection. */
