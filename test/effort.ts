@@ -20,6 +20,7 @@ const efforts = {
   'idle minutes of a backup': [5, 60],
   'segments of a stream': [3_000, 100_000],
   'indexes under faults': [3, 60],
+  'ordered jobs under faults': [1, 10],
   'hostile clients': [1, 50],
   'clients that meet under faults': [3, 60],
   'transactions at once': [100, 400],

@@ -111,23 +111,18 @@ it.each([
   }),
 );
 
-it.each([
-  { missed: 'skip', runs: 1 },
-  { missed: 'once', runs: 2 },
-  { missed: 'all', runs: 3 },
-  { missed: undefined, runs: 3 },
-])('missed: $missed applies to the occurrences during a pause', ({ missed, runs }) =>
+it('missed applies to the occurrences during a pause', () =>
   scenario(async ({ db, sleep }) => {
-    let count = 0;
-    await db.schedule(jobs, 'minutely', { cron: '* * * * *', message: null, missed });
-    db.work(jobs, () => void count++);
+    const runs = {};
+    for (const missed of ['skip', 'once', 'all', undefined] as const)
+      await db.schedule(jobs, `${missed}`, { cron: '* * * * *', message: `${missed}`, missed });
+    db.work(jobs, ({ message }) => void (runs[message] = (runs[message] ?? 0) + 1), quiet);
     await db.queues.pause(jobs);
     await sleep(185_000);
     await db.queues.resume(jobs);
     await sleep(1_000);
-    expect(count).toBe(runs);
-  }),
-);
+    expect(runs).toEqual({ skip: 1, once: 2, all: 3, undefined: 3 });
+  }));
 
 it('an interrupted purge says how many jobs it has cancelled', () =>
   scenario(async ({ db, sleep }) => {

@@ -4,6 +4,7 @@ import { z } from 'zod';
 import { featurePrefix, queue, saga } from '../../../client/index.ts';
 import { QueueKeys } from '../../../client/layers/queue/rows/rows.ts';
 import { routerOf } from '../../../client/router-of.ts';
+import { apiNodes } from '../../nodes.ts';
 import { isEmpty, quiet, scenario, skewClock, upTo } from './helpers.ts';
 
 const jobs = queue('jobs');
@@ -78,7 +79,7 @@ describe('a queue', () => {
         await sleep(200);
         expect(startedAt - committedAt).toBeLessThan(8 * (committedAt - sentAt));
       },
-      { nodes: 3 },
+      { nodes: apiNodes },
     ));
 
   it('holds a delayed message back, even from a worker whose clock is ahead', () =>

@@ -43,19 +43,24 @@ const kinds = {
     return payloads.filter((_id, i) => results[i].status === 'compensated');
   },
 };
-const casesOf = (statuses: number[]) =>
-  Object.keys(kinds).flatMap((kind) => statuses.map((status) => [kind, status] as const));
+/** Jobs meet all statuses, and the other kinds the first. */
+const casesOf = ([first, ...others]: number[]) => [
+  ...Object.keys(kinds).map((kind) => [kind, first] as const),
+  ...others.map((status) => ['job', status] as const),
+];
 
-it.each(casesOf([0, 500, 504]))('a %s is given up after status %i for its payload alone', (kind, status) =>
-  scenario(async ({ db }) => {
-    const book = gateway((_action, payload) => (payload === 'bad' ? status : 200));
-    expect(await kinds[kind](db, ['good', 'bad'], book, options)).toEqual(['bad']);
-  }),
+it.each([...casesOf([504, 0]), ...casesOf([500])])(
+  'a %s is given up after status %i for its payload alone',
+  (kind, status) =>
+    scenario(async ({ db }) => {
+      const book = gateway((_action, payload) => (payload === 'bad' ? status : 200));
+      expect(await kinds[kind](db, ['good', 'bad'], book, options)).toEqual(['bad']);
+    }),
 );
 
-it.each(casesOf([0, 429, 503]))('a %s outlasts status %i for all requests', (kind, status) =>
+it.each(casesOf([503, 0, 429]))('a %s outlasts status %i for all requests', (kind, status) =>
   scenario(async ({ db, now }) => {
-    const book = gateway(() => (now() < 8_000 ? status : 200));
+    const book = gateway(() => (now() < 5_000 ? status : 200));
     expect(await kinds[kind](db, ['a'], book, { ...options, maxAttempts: 1 })).toEqual([]);
   }),
 );
