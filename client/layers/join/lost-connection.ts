@@ -14,8 +14,10 @@ const messages = /^Connection terminated|^Client has encountered a connection er
 const mongoNames = /^Mongo(Network(Timeout)?|ServerSelection)Error$/;
 
 /** A server or this process lacks resources, a replica is not ready, or a file is locked. */
-const busyCodes =
-  /^(53\w{3}|E[MN]FILE|EADDRNOTAVAIL|SQLITE_BUSY\w*|PROTOCOL_SEQUENCE_TIMEOUT|ER_(TOO_MANY_USER_CONNECTIONS|USER_LIMIT_REACHED|CANT_CREATE_THREAD|OUT_OF_RESOURCES|UNKNOWN_COM_ERROR|SERVER_OFFLINE_MODE))$/;
+const busyCodes = [
+  /^(53\w{3}|E[MN]FILE|EADDRNOTAVAIL|SQLITE_BUSY\w*|PROTOCOL_SEQUENCE_TIMEOUT)$/,
+  /^ER_(TOO_MANY_USER_CONNECTIONS|USER_LIMIT_REACHED|CANT_CREATE_THREAD|OUT_OF_RESOURCES|UNKNOWN_COM_ERROR|SERVER_OFFLINE_MODE)$/,
+];
 const busyMessages = /^timeout expired$|^database is locked$/;
 /** PgBouncer gives all its errors the code 08P01. These are the ones that do not pass by themselves. */
 const poolerRefusals = /no such (database|user)|authentication failed|does not exist|login rejected|not allowed$/i;
@@ -38,5 +40,7 @@ export function noteConnectionError<E>(error: E, participant: Pick<Participant, 
 export function isServerUnavailable(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
   if (codeOf(error) === '08P01') return !poolerRefusals.test(error.message);
-  return isLostConnection(error) || busyCodes.test(codeOf(error)) || busyMessages.test(error.message);
+  return (
+    isLostConnection(error) || busyCodes.some((codes) => codes.test(codeOf(error))) || busyMessages.test(error.message)
+  );
 }

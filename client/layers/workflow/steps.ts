@@ -9,7 +9,7 @@ import { errorText } from '../queue/error-text.ts';
 import { roundsAfter, withOrigin, type HandlerScope } from '../queue/rows/handler-origin.ts';
 import { setOrigin } from '../queue/rows/origin.ts';
 import { allRounds, type RoundName, type Rounds } from '../queue/rows/rows.ts';
-import { attemptsUsedBy, isA, isRefusal, looksLikeOutage, suspicionsAfter } from '../queue/worker/outage.ts';
+import { attemptsUsedBy, codeOf, isA, isRefusal, looksLikeOutage, suspicionsAfter } from '../queue/worker/outage.ts';
 import { PermanentError, RetryLater } from '../queue/queue.ts';
 import { Superseded, type Change, type Changer, type Log } from './log.ts';
 import { owesUndo, type Pending } from './replay.ts';
@@ -92,7 +92,8 @@ export const longestRetryMs = ({ backoffMaxMs }: StepSettings): number => Math.m
 
 function kindOf(error: unknown, step: Pending): FailureKind {
   if (isA(error, PermanentError)) return 'final';
-  if (isRefusal(error)) return 'counted';
+  // A signal to a full run waits for room, which repeats no effect.
+  if (isRefusal(error) && codeOf(error) !== 'overloaded') return 'counted';
   if (step.kind === 'transaction' && looksLikeOutage(error)) return 'postponed';
   if (isA(error, DtpError)) {
     // `details.run`: the step has signalled a run that is unknown or finished.

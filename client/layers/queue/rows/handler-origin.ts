@@ -63,17 +63,19 @@ export function handlerOriginOf(
   const scope = scopes.getStore();
   if (scope === undefined || hasOrigin(tx)) return undefined;
   const round = start === undefined ? 'messageRound' : 'round';
-  const { clusterIdentity } = routerOf(db);
+  const router = routerOf(db);
+  const { clusterIdentity } = router;
   const uses = (scope.uses ??= new Map<string, number>());
-  const counter = `${clusterIdentity} ${subject}`;
+  const counter = digest(clusterIdentity ?? '', subject);
   const use = uses.get(counter) ?? 0;
   tx.attempt().afterOutcome(({ kind }) => {
     if (kind === 'committed') uses.set(counter, use + 1);
     if (kind === 'committed' || kind === 'unknown') scope.onUse?.(round);
   });
   const parts = ['handler', resolveCause(scope.causeIn(round), subject, start).identity, use];
-  if (clusterIdentity === scope.router.clusterIdentity) return () => Promise.resolve(digest(...parts));
+  const isOwnDatabase =
+    router === scope.router || (clusterIdentity !== null && clusterIdentity === scope.router.clusterIdentity);
+  if (isOwnDatabase) return () => Promise.resolve(digest(...parts));
   // A handler can use one id in several databases. A restore changes a cluster's identity, but not the seed.
-  let identity: Promise<string> | undefined;
-  return (within) => (identity ??= seedFor(within, db, keys).then(({ value }) => digest(...parts, value)));
+  return async (within) => digest(...parts, (await seedFor(within, db, keys)).value);
 }

@@ -75,6 +75,14 @@ export async function seedIn(tx: Transaction, db: Handle<unknown>, keys: QueueKe
   return seed;
 }
 
+/** By attempt and queue. */
+const seeds = new WeakMap<object, Map<string, Promise<Seed>>>();
+
 /** `seedIn` outside the application's transaction. */
-export const seedFor = (tx: Transaction, db: Handle, keys: QueueKeys): Promise<Seed> =>
-  beside(tx, (options) => db.transaction((own) => seedIn(own, db, keys), options));
+export function seedFor(tx: Transaction, db: Handle, keys: QueueKeys): Promise<Seed> {
+  const known = seeds.get(tx.attempt()) ?? new Map<string, Promise<Seed>>();
+  const name = `${keys.feature} ${keys.name}`;
+  const seed = known.get(name) ?? beside(tx, (options) => db.transaction((own) => seedIn(own, db, keys), options));
+  seeds.set(tx.attempt(), known.set(name, seed));
+  return seed;
+}

@@ -1,10 +1,11 @@
 /** Mistakes in workflows, at least one for each guarantee. unit-tests.json names the tests that catch them. */
+import path from 'node:path';
 import type { PlantedBug } from '../bug.ts';
 
 const bug = (name: string, wrong: string, file: string, find: string, replace: string): PlantedBug => ({
   name: `workflow-${name}`,
   wrong,
-  patches: [{ module: `client/layers/workflow/${file}.ts`, find, replace }],
+  patches: [{ module: path.posix.join('client/layers/workflow', `${file}.ts`), find, replace }],
 });
 
 export const workflowBugs: readonly PlantedBug[] = [
@@ -113,5 +114,19 @@ export const workflowBugs: readonly PlantedBug[] = [
     'replay',
     'this.isStopped = true;',
     '',
+  ),
+  bug(
+    'seed-ignored',
+    'Equal schedules give equal keys in unrelated databases.',
+    '../queue/rows/origin',
+    'digest($queue, $id, $seed.value)',
+    'digest($queue, $id)',
+  ),
+  bug(
+    'unsettled-hidden',
+    'A result does not name a step that may have taken effect.',
+    'replay',
+    'this.unsettled.unshift($name)',
+    'void $name',
   ),
 ];
