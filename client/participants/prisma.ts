@@ -209,8 +209,10 @@ class BridgeClient extends EventEmitter {
   query(query: pg.QueryConfig): Promise<unknown> {
     const isFirst = this.#link === undefined;
     const { sql, hasEnded } = (this.#link ??= this.#claim(query.text));
-    const isBranch = isFirst || (hasEnded && ['COMMIT', 'ROLLBACK'].includes(query.text));
-    return isBranch ? Promise.resolve({ rowCount: 0 }) : sql.query(query);
+    if (isFirst || (hasEnded && ['COMMIT', 'ROLLBACK'].includes(query.text))) return Promise.resolve({ rowCount: 0 });
+    if (query.text !== 'ROLLBACK') return sql.query(query);
+    const problem = 'Prisma has rolled the whole transaction back, as it does if a nested transaction cannot commit.';
+    return Promise.reject(lenderOf(sql).refuse(problem, 'Let the error of a statement leave its nested transaction.'));
   }
 
   end(done?: () => void): void {

@@ -390,6 +390,15 @@ it('a batch of Prisma is one nested transaction, with its own settings', async (
   expect(await orm.ids()).toEqual([]);
 });
 
+it('a nested transaction of Prisma that hides an error ends the whole transaction, as in Prisma', async () => {
+  const orm = await setUp('Prisma', 'postgres');
+  const hide = (client) => orm.nest(client, (inner) => steps.caughtDuplicate(orm, inner, 'b')).catch(ignore);
+  await expect(orm.joined((client) => orm.insert(client, 'a').then(() => hide(client)))).rejects.toThrow(
+    'Prisma has rolled',
+  );
+  expect(await orm.ids()).toEqual([]);
+});
+
 it('roles and temporary tables end with a nested transaction, and a setting that cannot is refused', async () => {
   const orm = await setUp('Kysely', 'postgres', { prepare: false });
   const after = (text) =>
