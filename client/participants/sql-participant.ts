@@ -31,7 +31,7 @@ export interface SqlOptions extends RecoveryOptions {
   name: string;
   /** By default the connection's. */
   isolation?: (typeof isolationLevels)[number] | undefined;
-  /** Above read committed, lets nested transactions read the snapshot of the joined one. By default they see current rows or fail. */
+  /** Above read committed, lets transactions that expect a pool read the branch's snapshot. By default they see current rows or fail. */
   sharedSnapshot?: boolean | undefined;
   /** A statement waits between half of this time and all of it for a lock. Then the transaction runs again. By default 2,000. */
   lockTimeoutMs?: number | undefined;
