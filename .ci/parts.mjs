@@ -2,8 +2,8 @@
  * The parts of `npm run test:long`: slow tests, and tests that find more with more inputs. Each part can be run by
  * name.
  *
- * Files named `*.long.test.ts` run only here. Files that import test/effort.ts also run in CI, and try more
- * inputs here.
+ * Files named `*.long.test.ts` run only here. Files that import test/effort.ts, test/nodes.ts or
+ * test/compat/tested-releases.ts also run in CI, and try more inputs, nodes or releases here.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -16,7 +16,7 @@ const table = [
   {
     name: 'tools',
     pattern: /simulation[.]long|cluster[/](bench|planted|sim)[.]|unit[/]checker|test[/]install/,
-    what: "installation from git, the benchmarks, and the simulator's own commands and checkers",
+    what: "installation from git, bundlers, the benchmarks, and the simulator's own commands and checkers",
   },
   { name: 'hunts', pattern: /sim[/]planted/, what: 'planted bugs, which the simulation must catch' },
   {
@@ -30,12 +30,11 @@ const table = [
     pattern: /(cluster|compat)[/]members/,
     what: 'real nodes that join, leave, are replaced and are killed',
   },
+  { name: 'releases', pattern: /test[/]compat[/]/, what: 'the programs, nodes and data of all earlier releases' },
   {
     name: 'processes',
-    pattern: /test[/](cluster|compat)[/]/,
-    what:
-      'real nodes under load with kills, network partitions, full disks and restores, also mixed with released ' +
-      'versions',
+    pattern: /test[/]cluster[/]/,
+    what: 'real nodes under load with kills, network partitions, full disks and restores',
   },
   {
     name: 'properties',
@@ -47,7 +46,8 @@ const table = [
 function runsInLongSuite(file) {
   if (file.endsWith('.long.test.ts')) return true;
   return (
-    file.endsWith('.test.ts') && /from '[./]+[/](effort|nodes)[.]ts'/.test(readFileSync(path.join(root, file), 'utf8'))
+    file.endsWith('.test.ts') &&
+    /from '[./\w]+[/](effort|nodes|tested-releases)[.]ts'/.test(readFileSync(path.join(root, file), 'utf8'))
   );
 }
 

@@ -25,6 +25,7 @@ const efforts = {
   'clients that meet under faults': [3, 60],
   'transactions at once': [100, 400],
   // Clusters of real processes.
+  releases: [1, 100],
   'deaths of a coordinator': [1, 6],
   'steps at which servers are killed': [3, 10],
   'deaths of a queue worker': [2, 3],

@@ -162,7 +162,7 @@ describe('dtp upgrade', () => {
     );
     const [open] = lines((await cluster.dtp('upgrade', '--json')).stdout);
     const nodes = config.nodes.map(({ id }) => ({ id, version: '0.6.0', level: 6 }));
-    expect(open).toEqual({ nodes, level: 1, levelMax: 5, heldBackBy: [], risesInMs: expect.any(Number) as number });
+    expect(open).toEqual({ nodes, level: 1, levelMax: 6, heldBackBy: [], risesInMs: expect.any(Number) as number });
 
     const finished = await cluster.dtp('upgrade', '--finish');
     expect(finished).toMatchObject({ code: 0, stderr: '' });

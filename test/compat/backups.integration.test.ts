@@ -1,14 +1,12 @@
 /** The current commands restore and import the backups and exports that the releases wrote. */
 import path from 'node:path';
 import { expect, it } from 'vitest';
-import { open as openEmbedded } from '../../client/index.ts';
 import { runDtp, untilWhole, useClusters, type TestCluster } from '../cluster/harness.ts';
 import { putFiles, readArchive } from './archive.ts';
-import { commandOf, released, spawnerOf, thirdRelease } from './released.ts';
 import { expectContent, expectLogins, open } from './stage.ts';
 
 const makeCluster = useClusters();
-const archives = ['16a9803', 'cc3bc00c', '767f5eee'].map((release) => [
+const archives = ['16a9803', 'cc3bc00c', '767f5eee', '5a6693cc'].map((release) => [
   release,
   readArchive(path.join(import.meta.dirname, release, 'backups.data')),
 ]);
@@ -50,16 +48,3 @@ it.each(archives)(
     }
   },
 );
-
-it('0.3.0 restores the backups of a continuous series, and its nodes get no continuous backup', async () => {
-  const [release, cluster] = [await released(thirdRelease), await makeCluster({ nodes: 1 })];
-  const db = await openEmbedded(':memory:');
-  await db.set('a', 1);
-  await db.backup(path.join(cluster.directory, 'series'), { continuous: true, onError: () => {} });
-  await db.close();
-  cluster.node('n1').spawn = await spawnerOf(release);
-  await cluster.start();
-  expect(await runDtp(['restore-cluster', 'series'], cluster.directory, commandOf(release))).toMatchObject({ code: 0 });
-  expect(await (await open(cluster.urls)).get('a')).toBe(1);
-  expect((await cluster.dtp('backup', 'other', '--continuous')).stderr).toContain('needs feature level 4');
-});

@@ -1,4 +1,4 @@
-/** A transaction whose batch another member aborts keeps its only attempt, with the present client and with that of 0.4.0. */
+/** A transaction whose batch another member aborts keeps its only attempt, with the present client and with released ones. */
 import { expect, it } from 'vitest';
 import { newWorld, startNodes } from '../../bench/overload/simulated.ts';
 import { connect, type DtpError } from '../../client/index.ts';
@@ -7,9 +7,10 @@ import { routerOf } from '../../client/router-of.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import { messagesIn } from '../../node/testing/frames.ts';
 import { nodeIds, urlOf } from '../../node/testing/plan/shape.ts';
-import { fourthRelease, load, released } from './released.ts';
+import { fifthRelease, fourthRelease, load, released } from './released.ts';
+import { testedReleases } from './tested-releases.ts';
 
-it.each(['present', fourthRelease])(
+it.each(['present', ...testedReleases(fourthRelease, fifthRelease)])(
   'a stale read costs no other transfer an attempt, with the client of %s',
   async (release) => {
     const library =

@@ -1,4 +1,4 @@
-/** Five nodes of 0.4.0 are upgraded while clients, workers and a continuous backup of both releases use them. */
+/** Five nodes of a release are upgraded while clients, workers and a continuous backup of both releases use them. */
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { expect, it, onTestFailed, onTestFinished } from 'vitest';
@@ -8,7 +8,7 @@ import { Dtp, eventually, untilWhole, useClusters } from '../cluster/harness.ts'
 import { Machine, untilInPlace } from '../cluster/members/machines.ts';
 import { Load } from './load.ts';
 import { Orders } from './orders.ts';
-import { commandOf, fourthRelease, load, released, spawnerOf } from './released.ts';
+import { commandOf, fifthRelease, fourthRelease, load, released, spawnerOf } from './released.ts';
 
 const makeCluster = useClusters();
 
@@ -35,73 +35,79 @@ async function expectUnfinishedWork(copy) {
   expect(accountedFor.size).toBe(await copy.count(['placed']));
 }
 
-it('no call fails, each job and run takes effect once, and the stream restores every stage', async () => {
-  const release = await released(fourthRelease);
-  const former = await load(release, 'client/index.js');
-  const cluster = await makeCluster({ nodes: 5 });
-  const spawners = { old: await spawnerOf(release), present: cluster.node('n1').spawn };
-  for (const node of cluster.nodes) node.spawn = spawners.old;
-  await cluster.start();
-  const options = { nodes: cluster.urls, connectTimeoutMs: 60_000, timeoutMs: 60_000 };
-  const [db, oldDb] = await Promise.all([present.connect(options), former.connect(options)]);
-  onTestFinished(() => Promise.all([db.close(), oldDb.close()]));
-  await untilWhole(db);
-  expect(await db.status()).toMatchObject(cluster.nodes.map(() => ({ version: '0.4.0' })));
-  const transfers = await Load.begin({ present: db, old: oldDb }, ['dtp'], 50);
-  const stopOldStream = await startStream(cluster, commandOf(release));
-  const orders = new Orders({ old: { library: former, db: oldDb }, present: { library: present, db } });
-  onTestFinished(() => orders.stop());
-
-  const stages = [];
-  const reached = async (stage) => {
-    await Promise.all([transfers.progress(), orders.progress()]);
-    await using snapshot = await db.snapshot();
-    stages.push({ stage, at: snapshot.at, content: await contentOf(snapshot) });
-    console.info(`${snapshot.time.toISOString()} ${stage}; longest transfer: ${Math.round(transfers.longestMs)} ms`);
-  };
-  const replace = async (id, version, how = 'stop') => {
-    const node = cluster.node(id);
-    await node[how]();
-    node.spawn = spawners[version];
-    await node.start();
+it.each([
+  ['0.4.0', fourthRelease],
+  ['0.5.0', fifthRelease],
+])(
+  'from %s, no call fails, each job and run takes effect once, and the stream restores every stage',
+  async (oldVersion, commit) => {
+    const release = await released(commit);
+    const former = await load(release, 'client/index.js');
+    const cluster = await makeCluster({ nodes: 5 });
+    const spawners = { old: await spawnerOf(release), present: cluster.node('n1').spawn };
+    for (const node of cluster.nodes) node.spawn = spawners.old;
+    await cluster.start();
+    const options = { nodes: cluster.urls, connectTimeoutMs: 60_000, timeoutMs: 60_000 };
+    const [db, oldDb] = await Promise.all([present.connect(options), former.connect(options)]);
+    onTestFinished(() => Promise.all([db.close(), oldDb.close()]));
     await untilWhole(db);
-    await reached(`${id} runs the ${version} release`);
-  };
+    expect(await db.status()).toMatchObject(cluster.nodes.map(() => ({ version: oldVersion })));
+    const transfers = await Load.begin({ present: db, old: oldDb }, ['dtp'], 50);
+    const stopOldStream = await startStream(cluster, commandOf(release));
+    const orders = new Orders({ old: { library: former, db: oldDb }, present: { library: present, db } });
+    onTestFinished(() => orders.stop());
 
-  await reached('all nodes are old');
-  await replace('n1', 'present');
-  await replace('n2', 'present', 'kill');
-  await replace('n3', 'present');
-  await replace('n2', 'old');
-  await replace('n4', 'present');
-  await replace('n5', 'present', 'kill');
-  await replace('n2', 'present');
-  expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 6 });
-  await reached('the level is 5');
-  await (await Machine.joining(cluster, 'n6', cluster.node('n3'))).start();
-  await untilInPlace(db, ['n1', 'n2', 'n3', 'n4', 'n5', 'n6'], 3);
-  await reached('n6 has joined');
-  await stopOldStream();
-  await reached('no backup service runs');
-  const stopStream = await startStream(cluster);
-  await replace('n4', 'present', 'kill');
+    const stages = [];
+    const reached = async (stage) => {
+      await Promise.all([transfers.progress(), orders.progress()]);
+      await using snapshot = await db.snapshot();
+      stages.push({ stage, at: snapshot.at, content: await contentOf(snapshot) });
+      console.info(`${snapshot.time.toISOString()} ${stage}; longest transfer: ${Math.round(transfers.longestMs)} ms`);
+    };
+    const replace = async (id, version, how = 'stop') => {
+      const node = cluster.node(id);
+      await node[how]();
+      node.spawn = spawners[version];
+      await node.start();
+      await untilWhole(db);
+      await reached(`${id} runs the ${version} release`);
+    };
 
-  expect(await transfers.end(db)).toEqual([]);
-  expect(transfers.failedCalls).toBe(0);
-  console.info(`${await orders.finish(db)} orders have ended`);
-  stages.push({ stage: 'the end', content: await contentOf(db) });
-  await stopStream();
-  await untilCaughtUp(db, oldDb);
-  for (const each of [db, oldDb]) expect(await each.verify()).toMatchObject({ identical: true });
-  await cluster.stop();
+    await reached('all nodes are old');
+    await replace('n1', 'present');
+    await replace('n2', 'present', 'kill');
+    await replace('n3', 'present');
+    await replace('n2', 'old');
+    await replace('n4', 'present');
+    await replace('n5', 'present', 'kill');
+    await replace('n2', 'present');
+    expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 6 });
+    await reached('the level has risen');
+    await (await Machine.joining(cluster, 'n6', cluster.node('n3'))).start();
+    await untilInPlace(db, ['n1', 'n2', 'n3', 'n4', 'n5', 'n6'], 3);
+    await reached('n6 has joined');
+    await stopOldStream();
+    await reached('no backup service runs');
+    const stopStream = await startStream(cluster);
+    await replace('n4', 'present', 'kill');
 
-  const series = path.join(cluster.directory, 'series');
-  const backups = await present.verifyBackups(series);
-  expect(backups[0].restorableUntil).toBe(backups.at(-1).restorableUntil);
-  for (const { stage, at, content } of stages) {
-    await using copy = await present.open(':memory:', { timeoutMs: 60_000 });
-    await copy.restore(series, { at, drill: true });
-    assert.deepStrictEqual({ stage, content: await contentOf(copy) }, { stage, content });
-    await expectUnfinishedWork(copy);
-  }
-});
+    expect(await transfers.end(db)).toEqual([]);
+    expect(transfers.failedCalls).toBe(0);
+    console.info(`${await orders.finish(db)} orders have ended`);
+    stages.push({ stage: 'the end', content: await contentOf(db) });
+    await stopStream();
+    await untilCaughtUp(db, oldDb);
+    for (const each of [db, oldDb]) expect(await each.verify()).toMatchObject({ identical: true });
+    await cluster.stop();
+
+    const series = path.join(cluster.directory, 'series');
+    const backups = await present.verifyBackups(series);
+    expect(backups[0].restorableUntil).toBe(backups.at(-1).restorableUntil);
+    for (const { stage, at, content } of stages) {
+      await using copy = await present.open(':memory:', { timeoutMs: 60_000 });
+      await copy.restore(series, { at, drill: true });
+      assert.deepStrictEqual({ stage, content: await contentOf(copy) }, { stage, content });
+      await expectUnfinishedWork(copy);
+    }
+  },
+);

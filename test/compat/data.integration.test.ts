@@ -14,6 +14,7 @@ import { releases } from './installed.ts';
 import { writeLabel } from './later-directory.ts';
 import { firstRelease } from './released.ts';
 import { expectContent, expectLogins, open, withoutKey } from './stage.ts';
+import { testedReleases } from './tested-releases.ts';
 
 const makeCluster = useClusters();
 
@@ -131,7 +132,9 @@ describe.each(releases)('a cluster of %s', (release) => {
     expect(await db.verify()).toMatchObject({ identical: true });
     await stop(second);
   });
+});
 
+describe.each(testedReleases(...releases))('a cluster of %s', (release) => {
   it('that was killed decides its unfinished transactions when their coordinator is back', async () => {
     const { archive, cluster } = await unpack(release, 'killed.data');
     const [blocked] = archive.unfinished as [Archive['unfinished'][number]];

@@ -1,20 +1,23 @@
-/** Each end of a session decides alone when to rest, so the present release and 0.4.0 can be idle together. */
+/** Each end of a session decides alone when to rest, so the present release and an earlier one can be idle together. */
 import { expect, it } from 'vitest';
 import { newWorld } from '../../bench/overload/simulated.ts';
 import { connect } from '../../client/index.ts';
 import { checkConfig } from '../../node/config.ts';
 import { Node } from '../../node/node.ts';
 import { nodeIds, urlOf } from '../../node/testing/plan/shape.ts';
-import { fourthRelease, load, released } from './released.ts';
+import { fifthRelease, fourthRelease, load, released } from './released.ts';
+import { testedReleases } from './tested-releases.ts';
 
-it.each([
+const mixtures = [
   { isClientOld: true, oldNodes: [] },
   { isClientOld: false, oldNodes: ['n1', 'n2', 'n3'] },
   { isClientOld: false, oldNodes: ['n2'] },
-])(
+];
+
+it.each(testedReleases(fourthRelease, fifthRelease).flatMap((commit) => mixtures.map((each) => ({ commit, ...each }))))(
   'an idle client keeps its sessions and watches, and fails over: %o',
-  async ({ isClientOld, oldNodes }) => {
-    const directory = await released(fourthRelease);
+  async ({ commit, isClientOld, oldNodes }) => {
+    const directory = await released(commit);
     const files = ['client/index.js', 'node/config.js', 'node/node.js'];
     const old = Object.assign({}, ...(await Promise.all(files.map((file) => load(directory, file)))));
     const world = newWorld('idle');

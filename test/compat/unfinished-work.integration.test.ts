@@ -1,4 +1,4 @@
-/** The current package takes over what 0.4.0 has left: runs, held keys, a stream, tables and an evacuated member. */
+/** The current package takes over what a release has left: runs, held keys, a stream, tables and an evacuated member. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import path from 'node:path';
@@ -6,14 +6,20 @@ import { expect, it, onTestFinished } from 'vitest';
 import * as present from '../../client/index.ts';
 import { sqlite } from '../../client/participants/sqlite.ts';
 import { Dtp, eventually, untilWhole, useClusters } from '../cluster/harness.ts';
+import { killForEvacuation } from '../cluster/members/kill-for-evacuation.ts';
 import { untilView } from '../cluster/members/machines.ts';
 import { requireLibrary } from '../libraries.ts';
 import { newPath, opened } from '../unit/embedded/helpers.ts';
 import { shopOf } from './767f5eee/programs/shop.mjs';
-import { commandOf, fourthRelease, released, spawnerOf } from './released.ts';
+import { commandOf, fifthRelease, fourthRelease, released, spawnerOf } from './released.ts';
 import { open } from './stage.ts';
+import { testedReleases } from './tested-releases.ts';
 
-const [release, makeCluster, patient] = [await released(fourthRelease), useClusters(), { timeoutMs: 60_000 }];
+const [commits, makeCluster, patient] = [
+  testedReleases(fourthRelease, fifthRelease),
+  useClusters(),
+  { timeoutMs: 60_000 },
+];
 const newFolder = () => mkdirSync(newPath(), { recursive: true });
 
 async function expectRunsToFinish(db, begun) {
@@ -40,7 +46,8 @@ async function expectRunsToFinish(db, begun) {
   });
 }
 
-it('runs, a held key and a stream go on, and the runs also after a restore', async () => {
+it.each(commits)('runs, a held key and a stream of %s go on, and the runs also after a restore', async (commit) => {
+  const release = await released(commit);
   const cwd = newFolder();
   const [data, series, books] = ['data', 'series', 'books.db'].map((name) => path.join(cwd, name));
   const program = path.join(import.meta.dirname, fourthRelease, 'programs', 'leave-unfinished.mjs');
@@ -81,7 +88,8 @@ async function gatewayOf(program, folder) {
   };
 }
 
-it('a table keeps its items, its index and its receipts', async () => {
+it.each(commits)('a table of %s keeps its items, its index and its receipts', async (commit) => {
+  const release = await released(commit);
   const [folder, TableName] = [newFolder(), 'order'];
   const old = await gatewayOf(commandOf(release), folder);
   const keysOf = (...names) => names.map((AttributeName, i) => ({ AttributeName, KeyType: ['HASH', 'RANGE'][i] }));
@@ -118,25 +126,27 @@ it('a table keeps its items, its index and its receipts', async () => {
   expect((await api.query(inOslo)).Items).toEqual([]);
 });
 
-it('a member that 0.4.0 evacuated gets its share back after the upgrade', async () => {
-  const cluster = await makeCluster({
-    nodes: 4,
-    config: { partitions: 8, healing: { replaceAfterMs: 1_000, diskPercentMax: 100 } },
-  });
+it.each(commits)('a member that %s evacuated gets its share back after the upgrade', async (commit) => {
+  const release = await released(commit);
+  const cluster = await makeCluster({ nodes: 4, config: { partitions: 8 } });
   const [lost, current] = [cluster.node('n2'), cluster.node('n2').spawn];
   for (const node of cluster.nodes) node.spawn = await spawnerOf(release);
   await cluster.start();
   const db = await open(cluster.urls);
   await untilWhole(db);
-  await lost.kill();
+  await killForEvacuation(cluster, db, ['n2'], { partitions: 8 });
   await untilView(db, 'n2 is evacuated', ({ members, change }) => members[1].out !== undefined && change === null);
   await db.setMany(Array.from({ length: 50 }, (_, i) => [['row', i], i]));
+  const nodes = ['n1', 'n3', 'n4'];
+  await db.maintenance({ nodes, forMs: 3_600_000 });
   for (const node of [...cluster.nodes.filter((each) => each !== lost), lost]) {
     if (node !== lost) await node.stop();
     node.spawn = current;
     await node.start();
     expect(await db.count(['row'])).toBe(50);
   }
+  await untilWhole(db);
+  await db.maintenance({ nodes, forMs: 0 });
   await untilView(db, 'n2 is back', ({ members, change }) => members[1].out === undefined && change === null);
   expect(await db.finishUpgrade()).toMatchObject({ level: 6 });
   expect(await db.count(['row'])).toBe(50);

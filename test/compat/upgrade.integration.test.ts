@@ -11,6 +11,7 @@ import { runDtp, untilWhole, useClusters, type TestCluster, type TestNode } from
 import { Load } from './load.ts';
 import {
   commandOf,
+  fifthRelease,
   firstRelease,
   fourthRelease,
   load,
@@ -21,6 +22,7 @@ import {
   type Release,
 } from './released.ts';
 import { secureConfig } from './transcript.ts';
+import { testedReleases } from './tested-releases.ts';
 
 const makeCluster = useClusters();
 
@@ -63,13 +65,19 @@ async function begin(release: Release, cluster: TestCluster, options: present.Co
   return { db, oldDb, upgrade };
 }
 
-it('a cluster of 0.1.0 is upgraded, and no call fails', async () => {
-  const { db, upgrade } = await begin(await released(firstRelease), await makeCluster({ config: { partitions: 16 } }));
-  await upgrade();
-  expect(await db.count(['account'])).toBe(8);
-});
+const commits = testedReleases(firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease);
 
-it.each([secondRelease, thirdRelease, fourthRelease])(
+// 0.1.0 has no logins or watches.
+it.each(commits.filter((commit) => commit === firstRelease))(
+  'a cluster of %s is upgraded, and no call fails',
+  async (commit) => {
+    const { db, upgrade } = await begin(await released(commit), await makeCluster({ config: { partitions: 16 } }));
+    await upgrade();
+    expect(await db.count(['account'])).toBe(8);
+  },
+);
+
+it.each(commits.filter((commit) => commit !== firstRelease))(
   'a secured cluster of %s is upgraded, no call fails, and a watch misses nothing',
   async (commit) => {
     const release = await released(commit);

@@ -86,7 +86,7 @@ it('a rolling upgrade is rolled back, repeated and finished, and no call fails',
   await upgrade.exchange(['n3'], spawnPresent, 'kill');
   expect(JSON.parse((await cluster.dtp('upgrade', '--json')).stdout)).toMatchObject({
     level: 1,
-    levelMax: 5,
+    levelMax: 6,
     heldBackBy: [],
   });
   await upgrade.exchange(['n3', 'n1', 'n2'], spawnOld);

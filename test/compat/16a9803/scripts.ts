@@ -1,6 +1,6 @@
 /**
  * Scripts that use the commands which 0.2.0 added. record.ts runs them with the release and writes scripts.json;
- * scripts.integration.test.ts runs them with the current commands and compares exit codes and JSON fields.
+ * scripts.long.test.ts runs them with the current commands and compares exit codes and JSON fields.
  */
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';

@@ -1,0 +1,22 @@
+/** A continuous series beside the nodes and commands of 0.3.0. */
+import path from 'node:path';
+import { expect, it } from 'vitest';
+import { open as openEmbedded } from '../../client/index.ts';
+import { runDtp, useClusters } from '../cluster/harness.ts';
+import { commandOf, released, spawnerOf, thirdRelease } from './released.ts';
+import { open } from './stage.ts';
+
+const makeCluster = useClusters();
+
+it('0.3.0 restores the backups of a continuous series, and its nodes get no continuous backup', async () => {
+  const [release, cluster] = [await released(thirdRelease), await makeCluster({ nodes: 1 })];
+  const db = await openEmbedded(':memory:');
+  await db.set('a', 1);
+  await db.backup(path.join(cluster.directory, 'series'), { continuous: true, onError: () => {} });
+  await db.close();
+  cluster.node('n1').spawn = await spawnerOf(release);
+  await cluster.start();
+  expect(await runDtp(['restore-cluster', 'series'], cluster.directory, commandOf(release))).toMatchObject({ code: 0 });
+  expect(await (await open(cluster.urls)).get('a')).toBe(1);
+  expect((await cluster.dtp('backup', 'other', '--continuous')).stderr).toContain('needs feature level 4');
+});
