@@ -84,6 +84,8 @@ export interface ProcessUsage {
 export interface PortOptions {
   /** Further ones are closed as soon as they come. */
   readonly connectionsMax: number;
+  /** The time to receive an HTTP request and send its response; by default 5,000. */
+  readonly requestMsMax?: number;
   /** Answers a plain HTTP request; without it there is nothing to be had. */
   answer(request: WebRequest): WebAnswer;
   /** Why a request for the dashboard's data lacks the TLS or the token that it needs; null if it does not. */

@@ -139,11 +139,13 @@ describe('readOnly', () => {
       else execFileSync(process.execPath, ['--import', '${ahead}', process.argv[1], 'write']);`;
     expect(await start(directory, source).ended).toBe('0');
     const db = await opened(directory, readOnly);
-    await sleep(1_500);
+    // Each heartbeat is an occasion for the node to advance its version, which it cannot store.
+    const heartbeats = db.watch(['other'], { heartbeatMs: 1 });
+    await heartbeats.next();
     const [watch, snapshot] = [db.watch(['key'], { heartbeatMs: Infinity }), await db.snapshot()];
     await watch.ready;
     const change = watch.next();
-    await sleep(2_500);
+    for (let i = 0; i < 2; i++) await heartbeats.next();
     await (await opened(directory)).set(['key', 1], 1);
     expect(await snapshot.count(['key'])).toBe(1);
     expect((await change).value.changes).toMatchObject([{ value: 1 }]);

@@ -95,13 +95,13 @@ describe('stopping nodes gracefully', () => {
     expect(db.stats.lost).toBe(0);
   });
 
-  it('all at once is quick: calls in progress finish, and new calls wait', async () => {
+  it('all at once is graceful: calls in progress finish, and new calls wait', async () => {
     const { cluster, db } = await started(3);
     await underLoad(db, 64, async () => {
       await pause(200);
-      const beganAtMs = performance.now();
-      await Promise.all(cluster.nodes.map((node) => node.stop()));
-      expect(performance.now() - beganAtMs).toBeLessThan(5_000);
+      // A node that does not finish its stop in time ends with another code.
+      const endings = await Promise.all(cluster.nodes.map((node) => node.stop()));
+      expect(endings.map((ending) => ending?.code)).toEqual([0, 0, 0]);
       await cluster.start();
       await eventually('it serves again', () => db.set('back', true).then(() => true));
     });

@@ -7,6 +7,7 @@ import { RealDisk } from '../../node/runtime/real-disk.ts';
 import { markLost } from '../../node/store/meta.ts';
 import { untilCaughtUp } from './caught-up.ts';
 import { eventually, untilWhole, useClusters } from './harness.ts';
+import { killForEvacuation } from './members/kill-for-evacuation.ts';
 import { untilView } from './members/machines.ts';
 
 const makeCluster = useClusters();
@@ -18,8 +19,8 @@ async function open(cluster) {
   return db;
 }
 
-async function start(nodes = 3, more = {}) {
-  const cluster = await makeCluster({ nodes, config: { ...config, ...more } });
+async function start(nodes = 3) {
+  const cluster = await makeCluster({ nodes, config });
   await cluster.start();
   const db = await open(cluster);
   await untilWhole(db);
@@ -134,13 +135,13 @@ it('merges replicas that are all out of sync, and finishes an interrupted switch
 });
 
 it('five nodes get new deciders from a recovery during an evacuation, and change their view after a restore', async () => {
-  const { cluster, db, at } = await start(5, { healing: { replaceAfterMs: 1_000, diskPercentMax: 100 } });
+  const { cluster, db, at } = await start(5);
   await db.set('kept', 1);
   await untilCaughtUp(db);
   await eventually('deciders have taken over', async () =>
     (await db.status()).every(({ membership }) => membership.deciders),
   );
-  await Promise.all(['n1', 'n2'].map((id) => cluster.node(id).kill()));
+  await killForEvacuation(cluster, db, ['n1', 'n2'], config);
   await untilView(db, 'an evacuation has begun', ({ deciders }) => deciders?.length < 5);
   await cluster.stop();
   for (const id of ['n1', 'n2']) rmSync(at(id), { recursive: true });

@@ -142,12 +142,12 @@ describe.each(Object.entries(doors))('the decoder of a %s', (_name, { decode, or
         filled(0xc9, 0x00, 0x07, 0xff, 0xf0, 0x4d, 0x91),
       ];
       for (const bytes of hostile) {
-        const [heapBefore, startMs] = [process.memoryUsage(), performance.now()];
+        const [heapBefore, processorBefore] = [process.memoryUsage(), process.cpuUsage()];
         taken(decode, bytes);
         const heapAfter = process.memoryUsage();
         expect(heapAfter.heapUsed + heapAfter.arrayBuffers - heapBefore.heapUsed - heapBefore.arrayBuffers).toBeLessThan(40 * limits.frameBytesMax);
-        // A tenth of a second is plenty even on a busy machine; what is quadratic takes minutes.
-        expect(performance.now() - startMs).toBeLessThan(10_000);
+        // Linear decoding takes under 0.1 s of processor time, and quadratic decoding takes minutes.
+        expect(process.cpuUsage(processorBefore).user / 1e6).toBeLessThan(10);
       }
     }
   });

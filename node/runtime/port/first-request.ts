@@ -8,18 +8,17 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { startTimer } from '../../../client/wire/real-clock.ts';
 
-/** For receiving the request and sending the response. */
-const durationMsMax = 5_000;
-
 export class FirstRequest extends Duplex {
   readonly socket: Socket;
-  readonly #stopTimer = startTimer(() => this.destroy(), durationMsMax, true);
+  readonly #stopTimer: () => void;
   /** The blank line that ends the head may span two reads. */
   #tail = '';
   #isDetached = false;
 
-  constructor(socket: Socket) {
+  /** `durationMsMax` is for receiving the request and sending the response. */
+  constructor(socket: Socket, durationMsMax = 5_000) {
     super();
+    this.#stopTimer = startTimer(() => this.destroy(), durationMsMax, true);
     this.socket = socket;
     socket.on('data', this.#onData).on('end', this.#onEnd).on('error', this.#onClose).on('close', this.#onClose);
   }

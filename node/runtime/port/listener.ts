@@ -56,7 +56,7 @@ export function listen(
   const requests: Requests = new Map();
   const web = webServer(port, requests, onConnection, dashboard);
   const serve = (socket: Socket, connection?: GuardedConnection): void => {
-    const request = new FirstRequest(socket);
+    const request = new FirstRequest(socket, port.requestMsMax);
     requests.set(request.once('close', () => requests.delete(request)), connection);
     web.emit('connection', request);
   };

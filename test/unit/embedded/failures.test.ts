@@ -4,6 +4,7 @@ import { Router } from '../../../client/connection/routing.ts';
 import { Database } from '../../../client/index.ts';
 import { settingsOf } from '../../../client/options.ts';
 import { embeddedUrl } from '../../../client/wire/embedded.ts';
+import { clock } from '../../../client/wire/real-clock.ts';
 import { realEnvironment } from '../../../client/wire/real-environment.ts';
 import { Dispatch } from '../../../node/dispatch.ts';
 import { MemoryDisk } from '../../../node/embedded/memory-disk.ts';
@@ -62,6 +63,9 @@ describe('a failed assertion', () => {
     expect(await failureOf(db.get('key'))).toMatchObject(expected);
     expect(await failureOf(db.set('key', 2))).toMatchObject(expected);
     vi.restoreAllMocks();
+    // Skip the five seconds that the supervisor waits after a repeated failure.
+    const { monotonicMs } = clock;
+    vi.spyOn(clock, 'monotonicMs').mockImplementation(() => monotonicMs() + 5_000);
     expect(await vi.waitFor(() => db.get('key'), 60_000)).toBe(1);
   });
 });

@@ -24,7 +24,8 @@ afterEach(() => {
   for (const connection of accepted) connection.abort('the test is over');
 });
 
-async function open(url: string): Promise<void> {
+/** By default no request runs out of time, so a connection that ends has ended for another reason. */
+async function open(url: string, requestMsMax = 3_600_000): Promise<void> {
   accepted = [];
   requests = 0;
   const log = { debug() {}, info() {}, warn() {}, error() {} };
@@ -33,7 +34,7 @@ async function open(url: string): Promise<void> {
       requests++;
       return answer(asked, () => 'not yet');
     };
-    const options = { connectionsMax, answer: counting };
+    const options = { connectionsMax, requestMsMax, answer: counting };
     listener = listen(url, log, (connection) => accepted.push(connection), done, options);
   });
   expect(error).toBeUndefined();
@@ -84,22 +85,25 @@ it('answers a client that requests an HTTP/2 upgrade', async () => {
   expect(text).toMatch(/^HTTP\/1\.1 200 OK\r\n.*alive\n$/s);
 });
 
-it('limits the size of headers and bodies, and the time to send them', async () => {
-  const beganMs = performance.now();
-  const [long, body, half, silent] = await Promise.all([
+it('limits the size of headers and bodies', async () => {
+  const [long, body] = await Promise.all([
     exchange(head('GET /livez HTTP/1.1', `Cookie: ${'x'.repeat(100_000)}`)),
     // A body that never ends.
     exchange(head('POST /livez HTTP/1.1', 'Transfer-Encoding: chunked'), (socket) => {
       const timer = setInterval(() => socket.write('5\r\nhello\r\n'), 5);
       socket.on('close', () => clearInterval(timer));
     }),
-    exchange('GET /livez HTTP/1.1\r\nHost'),
-    exchange(''),
   ]);
   expect(long).toMatch(/^(HTTP\/1\.1 431 .*)?$/s);
   expect(body).toMatch(/^HTTP\/1\.1 405 /);
-  for (const text of [half, silent]) expect(text).toMatch(/^(HTTP\/1\.1 408 .*)?$/s);
-  expect(performance.now() - beganMs).toBeLessThan(9_000);
+});
+
+it('limits the time to send a request', async () => {
+  listener.close();
+  port = await freePort();
+  await open(`ws://127.0.0.1:${port}`, 20);
+  for (const text of ['GET /livez HTTP/1.1\r\nHost', ''])
+    expect(await exchange(text)).toMatch(/^(HTTP\/1\.1 408 .*)?$/s);
 });
 
 it('immediately closes connections beyond its limit, and keeps serving the existing ones', async () => {
@@ -121,10 +125,8 @@ it('immediately closes connections beyond its limit, and keeps serving the exist
 it('ends plain requests in progress when it closes', async () => {
   const ended = exchange('GET /livez HTTP/1.1\r\nHost');
   await exchange(head('GET /livez HTTP/1.1'));
-  const beganMs = performance.now();
   listener.close();
-  await ended;
-  expect(performance.now() - beganMs).toBeLessThan(2_000);
+  expect(await ended).toBe('');
   await new Promise<void>((refused) =>
     request({ port, host: '127.0.0.1', path: '/livez' })
       .on('error', () => refused())
