@@ -1,3 +1,4 @@
+import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
@@ -12,8 +13,8 @@ const everywhere = {
   environment: 'node',
   // Separate processes: lmdb is native.
   pool: 'forks',
-  // Simulations allocate many short-lived objects; a larger young generation saves most of their collections.
-  execArgv: ['--max-semi-space-size=64'],
+  // Simulations allocate many short-lived objects. A large heap saves most collections, and other workers need the other cores.
+  execArgv: ['--max-semi-space-size=64', '--min-semi-space-size=64', '--initial-old-space-size=1024', '--no-parallel-scavenge'],
   exclude: ['dist/**', 'node_modules/**'],
   setupFiles: ['test/processor-time.ts'],
   // Node.js loads the built modules itself. By default vitest transforms everything outside node_modules, whatever a plugin says.
@@ -41,9 +42,12 @@ const asBuilt = {
   },
 };
 
-/** With sockets, terminals or settings of their own, or a compiler that fills the heap: each gets a new process. */
-const apart = ['test/unit/{cli,runtime}/**/*.test.ts', 'test/unit/config-file.test.ts', 'test/sim/planted/*.test.ts', 'test/*.test.ts'];
-const processes = ['test/{cluster,install}/**/*.test.ts', 'test/compat/**/*.test.ts'];
+/** These files change or examine the state of their process, or load a compiler that fills the heap. Each gets a new process. */
+const apart = [
+  'test/unit/cli/{dates,output,progress}.test.ts', 'test/unit/config-file.test.ts', 'test/sim/planted/*.test.ts', 'test/*.test.ts',
+  'test/unit/runtime/{file-lock,lmdb-read-buffer,output,page-loading,real,real-network,real-process,rights,stack-trace}.test.ts',
+];
+const processes = ['test/{cluster,install}/**/*.test.ts'];
 const integrationTests = 'test/**/*.integration.test.ts';
 const notQuick = [integrationTests, '**/*.long.test.ts'];
 
@@ -73,14 +77,14 @@ const long = (chosen ?? []).map((name, groupOrder) => ({
   plugins: [asBuilt],
   test: {
     ...everywhere, ...longLimits, name, include: parts.get(name)?.files ?? [], sequence: { groupOrder }, maxConcurrency: 2,
-    fileParallelism: !['members', 'processes', 'tools'].includes(name),
+    fileParallelism: !['members', 'releases', 'processes', 'tools'].includes(name),
   },
 }));
 
 export default defineConfig({
   test: {
-    // Tests are bound by the processor, and everything that they start runs beside them.
-    maxWorkers: 2,
+    // The integration tests also wait for servers and timers, so one more worker keeps the cores busy.
+    maxWorkers: os.availableParallelism() + (suite === 'integration' ? 1 : 0),
     projects: suite === 'long' ? long : suite === 'integration' ? integration : quickOrSlow,
   },
 });

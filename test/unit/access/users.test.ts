@@ -7,6 +7,7 @@ import { decodeAccess, encodeAccess, firstRecord, type AccessRecord } from '../.
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { Stage } from '../../sim/access/stage.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
 
 const shop = { read: [['shop']], write: [['shop']] };
 const withAnn = { roles: { shop, ops: { operate: true } }, users: { ann: ['shop'], otto: ['ops'] } };
@@ -205,7 +206,7 @@ describe('administrators', () => {
       async ({ db: { access } }) =>
         [(await access.addUser('Jürgen M', { roles: ['odd'] })).token, await access.export()] as const,
     );
-    await simulate({ seed: 2, users: {} }, async ({ db, cluster }) => {
+    await simulate({ nodes: apiNodes, seed: 2, users: {} }, async ({ db, cluster }) => {
       await db.access.import(bytes as Uint8Array);
       expect((await db.access.roles()).find(({ name }) => name === 'odd')?.read).toEqual(read);
       expect(await codeOf(cluster.connect({ token }))).toBe('done');
@@ -308,6 +309,6 @@ it('objects and errors never show a secret', async () => {
   ];
   const shown = (value: unknown): string => inspect(value, { depth: null, showHidden: true }) + JSON.stringify(value);
   expect(shown([errors, settings])).not.toMatch(/c0 ?ff ?ee/);
-  const { result } = await simulate({ users: {} }, ({ db }) => db.access.addUser('ann'));
+  const { result } = await simulate({ nodes: apiNodes, users: {} }, ({ db }) => db.access.addUser('ann'));
   expect(shown(result)).not.toContain(result.token.slice(-64));
 });

@@ -7,6 +7,7 @@ import vm from 'node:vm';
 import { describe, expect, it } from 'vitest';
 import { DtpError, type Database } from '../../../client/index.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
 const failureOf = (promise: Promise<unknown>): Promise<DtpError> =>
@@ -18,7 +19,7 @@ const failureOf = (promise: Promise<unknown>): Promise<DtpError> =>
 describe('the function of a transaction', () => {
   it('runs in its caller’s async context on every attempt, including after an await', async () => {
     const request = new AsyncLocalStorage<number>();
-    const { result } = await simulate({}, async ({ db }) => {
+    const { result } = await simulate({ nodes: apiNodes }, async ({ db }) => {
       await db.set('visits', 0);
       const met: unknown[] = [];
       await Promise.all(
@@ -41,7 +42,7 @@ describe('the function of a transaction', () => {
 
   it('gets progress reports in its caller’s async context', async () => {
     const request = new AsyncLocalStorage<string>();
-    const { result } = await simulate({}, async ({ db }) => {
+    const { result } = await simulate({ nodes: apiNodes }, async ({ db }) => {
       const met = new Set<unknown>();
       await request.run('alice', () => db.verify({ onProgress: () => met.add(request.getStore()) }));
       return met;
@@ -92,7 +93,7 @@ describe('the stack of an error leads to the caller', () => {
     },
   };
   it.each(Object.keys(calls))('%s', async (name) => {
-    const { result } = await simulate({}, async ({ db }) => {
+    const { result } = await simulate({ nodes: apiNodes }, async ({ db }) => {
       await db.set('stock', 3);
       return failureOf(calls[name]?.(db) as Promise<unknown>);
     });
@@ -101,7 +102,7 @@ describe('the stack of an error leads to the caller', () => {
   });
 
   it('and an error that the function throws keeps its own stack', async () => {
-    const { result } = await simulate({}, async ({ db }) => {
+    const { result } = await simulate({ nodes: apiNodes }, async ({ db }) => {
       const own = new DtpError('conflict', 'mine');
       const { stack } = own;
       const thrown = await failureOf(
@@ -141,7 +142,7 @@ describe('an error names the key', () => {
     ['which is itself too long, in short', (db) => db.get(['pear', 'x'.repeat(5_000)]), /^.{0,300}$/],
   ];
   it.each(cases)('%s', async (_what, work, message) => {
-    const { result } = await simulate({}, async ({ db }) => failureOf(work(db)));
+    const { result } = await simulate({ nodes: apiNodes }, async ({ db }) => failureOf(work(db)));
     expect(result.message).toMatch(message);
     expect(result.details).toHaveProperty('key');
   });
@@ -164,7 +165,7 @@ describe('an error names the key', () => {
 });
 
 it('an unknown bound option is refused', async () => {
-  const { result } = await simulate({}, async ({ db }) =>
+  const { result } = await simulate({ nodes: apiNodes }, async ({ db }) =>
     failureOf(db.transaction((tx) => tx.add('stock', -1, { minimum: 0 } as object))),
   );
   expect(result).toMatchObject({ code: 'invalid-argument', message: expect.stringContaining('minimum') as string });
@@ -201,7 +202,7 @@ describe('a write through db inside a transaction’s function', () => {
   ])(
     'with db.%s on a key that the transaction has read fails quickly, and the error names the key and the cause',
     async (_name, write) => {
-      const { result } = await simulate({}, async ({ db }) => {
+      const { result } = await simulate({ nodes: apiNodes }, async ({ db }) => {
         await db.set('seats', 100);
         let runs = 0;
         const error = await failureOf(
@@ -222,7 +223,7 @@ describe('a write through db inside a transaction’s function', () => {
   );
 
   it('is allowed on another key, or to create a key once', async () => {
-    const { result } = await simulate({}, async ({ db }) => {
+    const { result } = await simulate({ nodes: apiNodes }, async ({ db }) => {
       await db.transaction(async (tx) => {
         await db.set('log', 'begun');
         if ((await tx.get('made')) === undefined) await db.set('made', 1);

@@ -4,8 +4,10 @@ import { z } from 'zod';
 import { Peer } from '../../../client/connection/peer.ts';
 import { limits, space } from '../../../client/index.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
 
-const run = (fn, options = {}) => simulate(options, fn);
+const run = (fn, options = {}) => simulate({ nodes: apiNodes, ...options }, fn);
+const onThreeNodes = (fn) => run(fn, { nodes: 3 });
 const ids = (rows) => rows.map(({ key }) => key[1]);
 const upTo = (n) => Array.from({ length: n }, (_, i) => i + 1);
 
@@ -39,7 +41,7 @@ describe('the result of an operation', () => {
   });
 
   it('is read afterwards if the coordinator dies', async () => {
-    await run(async ({ db, cluster }) => {
+    await onThreeNodes(async ({ db, cluster }) => {
       await db.add('n', 1);
       const killed = cluster.crashAt(cluster.replicasOf('n')[0], 'send committed');
       expect(await db.add('n', 1)).toMatchObject({ value: 2, exact: false });
@@ -49,7 +51,7 @@ describe('the result of an operation', () => {
   });
 
   it('is read at its own version if the key has changed again meanwhile', async () => {
-    await run(async ({ db, cluster }) => {
+    await onThreeNodes(async ({ db, cluster }) => {
       const other = await cluster.connect();
       await db.add('n', 1);
       // Reads of the past work once a list does.
@@ -252,7 +254,7 @@ describe('ranges', () => {
   });
 
   it('are followed once an unavailable cluster is back', async () => {
-    await run(async ({ db, cluster, sleep }) => {
+    await onThreeNodes(async ({ db, cluster, sleep }) => {
       await fill(db, 1);
       for (const node of ['n1', 'n2']) cluster.crash(node);
       const follower = db.follow(log);

@@ -7,6 +7,7 @@ import { featureFamily } from '../../../client/keys/feature-keys.ts';
 import { decodeKey, encodeKey } from '../../../client/keys/keys.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
 import { everywhere } from './everywhere.ts';
 
 const mails = featureFamily('queue', 'mails', 0);
@@ -28,7 +29,7 @@ describe('feature keys', () => {
   });
 
   it('work in lists, watches, expiry and deleteAll when they are selected', async () => {
-    await simulate({}, async ({ db, sleep }) => {
+    await simulate({ nodes: apiNodes }, async ({ db, sleep }) => {
       await fill(db);
       const watch = db.watch({ startsWith: featurePrefix('queue', 'mails') });
       await watch.ready;
@@ -46,7 +47,7 @@ describe('feature keys', () => {
   });
 
   it('are left out of ranges of the application, but not of backups', async () => {
-    await everywhere({}, async ({ db }) => {
+    await everywhere({ nodes: apiNodes }, async ({ db }) => {
       const watch = db.watch([]);
       await watch.ready;
       await db.set([mails, 0], 'alone');
@@ -70,7 +71,7 @@ describe('feature keys', () => {
   });
 
   it('neither appear in tx.list([]) nor conflict with it', async () => {
-    await everywhere({}, async ({ db }) => {
+    await everywhere({ nodes: apiNodes }, async ({ db }) => {
       await fill(db);
       const listAll = async (tx) => {
         tx.set([mails, 7], 'own');
@@ -85,7 +86,7 @@ describe('feature keys', () => {
   it('are granted by feature and name', async () => {
     const prefix = featurePrefix('queue', 'mails');
     const roles = { mailer: { read: [prefix], write: [prefix] } };
-    await simulate({ roles, users: { ann: ['mailer'] } }, async ({ db, cluster }) => {
+    await simulate({ nodes: apiNodes, roles, users: { ann: ['mailer'] } }, async ({ db, cluster }) => {
       const ann = await cluster.connect({ user: 'ann' });
       await ann.set([mails, 1], 'hello');
       expect(await ann.count({ startsWith: prefix })).toBe(1);

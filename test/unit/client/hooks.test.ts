@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { TransactionOutcomeUnknown } from '../../../client/index.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
 import { everywhere } from './everywhere.ts';
 
 const never = () => new Promise(() => {});
@@ -12,7 +13,7 @@ function recordOutcomes(tx, outcomes) {
 
 describe('a hook before the commit', () => {
   it('sees the changes and the committed values, and its writes commit with them', async () => {
-    await everywhere({}, async ({ db }) => {
+    await everywhere({ nodes: apiNodes }, async ({ db }) => {
       await db.set('a', 1);
       await db.transaction((tx) => {
         tx.attempt().beforeCommit('write', async (own) => {
@@ -34,7 +35,7 @@ describe('a hook before the commit', () => {
   });
 
   it('runs in the write stage before the prepare stage, whatever the order of registration', async () => {
-    await simulate({}, async ({ db, sleep }) => {
+    await simulate({ nodes: apiNodes }, async ({ db, sleep }) => {
       const order = [];
       await db.transaction((tx) => {
         const attempt = tx.attempt();
@@ -54,7 +55,7 @@ describe('a hook before the commit', () => {
   });
 
   it('fails the attempt, but not because of a stale read', async () => {
-    await simulate({}, async ({ db, cluster }) => {
+    await simulate({ nodes: apiNodes }, async ({ db, cluster }) => {
       const other = await cluster.connect();
       const outcomes = [];
       const claim = () =>
@@ -77,7 +78,7 @@ describe('a hook before the commit', () => {
   });
 
   it('is cut off by the deadline', async () => {
-    await everywhere({}, async ({ db }) => {
+    await everywhere({ nodes: apiNodes }, async ({ db }) => {
       const outcomes = [];
       let signal;
       const stuck = (tx) => {
@@ -94,7 +95,7 @@ describe('a hook before the commit', () => {
 
 describe('a retry that a layer asks for', () => {
   it('discards the attempt, and starts the next one after the hooks have finished', async () => {
-    await simulate({}, async ({ db, sleep }) => {
+    await simulate({ nodes: apiNodes }, async ({ db, sleep }) => {
       const events = [];
       const result = await db.transaction((tx) => {
         const attempt = tx.attempt();
@@ -111,7 +112,7 @@ describe('a retry that a layer asks for', () => {
   });
 
   it('counts towards maxAttempts', async () => {
-    await everywhere({}, async ({ db }) => {
+    await everywhere({ nodes: apiNodes }, async ({ db }) => {
       const [outcomes, cause] = [[], new Error('deadlock')];
       const deadlocked = (tx) => {
         recordOutcomes(tx, outcomes);
@@ -125,7 +126,7 @@ describe('a retry that a layer asks for', () => {
 
 describe('a hook after the outcome', () => {
   it('cannot undo a commit by throwing or hanging', async () => {
-    await everywhere({}, async ({ db }) => {
+    await everywhere({ nodes: apiNodes }, async ({ db }) => {
       let outcome;
       const write = (tx) => {
         tx.set('a', 1);
@@ -140,7 +141,7 @@ describe('a hook after the outcome', () => {
   });
 
   it('gets unknown only if the commit of this attempt was sent', async () => {
-    await simulate({}, async ({ db, sleep }) => {
+    await simulate({ nodes: apiNodes }, async ({ db, sleep }) => {
       const outcomes = [];
       const nested = db.transaction((tx) => {
         recordOutcomes(tx, outcomes);

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { featurePrefix, space } from '../../../client/index.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
 
 const by = {
   email: (u) => u.email,
@@ -15,7 +16,7 @@ const user = space('user', { by, unique: ['email'] });
 const entries = { startsWith: featurePrefix('index', 'user') };
 const states = Object.keys(by).length;
 const ids = async (rows) => (await rows.toArray()).map(({ key }) => key[1]);
-const run = (fn, options = {}) => simulate(options, fn);
+const run = (fn, options = {}) => simulate({ nodes: apiNodes, ...options }, fn);
 const clean = (rows) => ({ rows, added: 0, removed: 0 });
 
 describe('an index', () => {

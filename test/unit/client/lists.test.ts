@@ -13,6 +13,7 @@ import {
 } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
 import { everywhere } from './everywhere.ts';
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
@@ -167,7 +168,7 @@ describe.each<{ where: string; first: KeyPart; nodes: number }>([
 });
 
 it('a snapshot outlives the window until it is closed', () =>
-  simulate({ history: { windowMs: 2_000 } }, async ({ db, sleep, date }) => {
+  simulate({ nodes: apiNodes, history: { windowMs: 2_000 } }, async ({ db, sleep, date }) => {
     await fill(db, 'a', 2);
     await sleep(10);
     const at = date();
@@ -197,7 +198,7 @@ it('a snapshot outlives the window until it is closed', () =>
   }));
 
 it('a transaction commits although its list takes longer than the window', () =>
-  simulate({ history: { windowMs: 1_000 } }, async ({ db, sleep }) => {
+  simulate({ nodes: apiNodes, history: { windowMs: 1_000 } }, async ({ db, sleep }) => {
     await fill(db, 'a', 3);
     let attempts = 0;
     await db.transaction(
@@ -214,7 +215,7 @@ it('a transaction commits although its list takes longer than the window', () =>
   }));
 
 it('rows of a space have its type, and pass its schema', () =>
-  everywhere({}, async ({ db }) => {
+  everywhere({ nodes: apiNodes }, async ({ db }) => {
     const order = space('order', z.object({ count: z.number().default(1) }));
     await db.set([['order', 'bob'], 1], {});
     await db.set([['order', 'eve'], 1], { count: 'many' });

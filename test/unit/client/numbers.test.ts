@@ -1,6 +1,7 @@
 /** `tx.next`: each number is given to exactly one caller. */
 import { describe, expect, it } from 'vitest';
 import { seeds, simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
 import { everywhere } from './everywhere.ts';
 
 describe('tx.next', () => {
@@ -30,7 +31,7 @@ describe('tx.next', () => {
     ));
 
   it('gives a retried function the same numbers', async () => {
-    await simulate({}, async ({ db, cluster }) => {
+    await simulate({ nodes: apiNodes }, async ({ db, cluster }) => {
       const other = await cluster.connect();
       const drawn: number[][] = [];
       await db.set('contended', 0);
@@ -47,7 +48,7 @@ describe('tx.next', () => {
   });
 
   it('continues from the key’s value, up to the largest safe integer', async () => {
-    await everywhere({}, async ({ db }) => {
+    await everywhere({ nodes: apiNodes }, async ({ db }) => {
       await db.set('invoice', 1_000);
       expect(await db.transaction((tx) => tx.next('invoice'))).toBe(1_000);
       await db.set('full', Number.MAX_SAFE_INTEGER);

@@ -2,12 +2,13 @@
 import { expect, it } from 'vitest';
 import { open, queue, space } from '../../../client/index.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
 
 const snapshot = { snapshot: true };
 const upTo = (count: number) => [...Array(count).keys()];
 
 it('a slow report runs once, sees the right sum, and delays no transfer', () =>
-  simulate({}, async ({ db, cluster, sleep, now, random }) => {
+  simulate({ nodes: apiNodes }, async ({ db, cluster, sleep, now, random }) => {
     const [keys, other] = [upTo(10).map((i) => ['account', i]), await cluster.connect()];
     await db.setMany(keys.map((key) => [key, 100]));
     let [runs, slowestMs] = [0, 0];
@@ -105,12 +106,15 @@ it('a function that writes, and then throws because of an expired key, runs agai
   }));
 
 it('a report needs only the right to read its keys', () =>
-  simulate({ roles: { reader: { read: [['shop']] } }, users: { ann: ['reader'] } }, async ({ db, cluster }) => {
-    await db.set(['shop', 1], 'tea');
-    const ann = await cluster.connect({ user: 'ann' });
-    expect(await ann.getMany([['shop', 1]], snapshot)).toEqual(['tea']);
-    await expect(ann.getMany([['shop', 1], 'staff'], snapshot)).rejects.toMatchObject({ code: 'not-allowed' });
-  }));
+  simulate(
+    { nodes: apiNodes, roles: { reader: { read: [['shop']] } }, users: { ann: ['reader'] } },
+    async ({ db, cluster }) => {
+      await db.set(['shop', 1], 'tea');
+      const ann = await cluster.connect({ user: 'ann' });
+      expect(await ann.getMany([['shop', 1]], snapshot)).toEqual(['tea']);
+      await expect(ann.getMany([['shop', 1], 'staff'], snapshot)).rejects.toMatchObject({ code: 'not-allowed' });
+    },
+  ));
 
 it('without a majority the function does not run, and the call ends at its deadline or signal', () =>
   simulate({}, async ({ db, cluster, sleep }) => {

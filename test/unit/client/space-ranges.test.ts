@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { space } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
 import { everywhere } from './everywhere.ts';
 
 const [account, log, login, order] = ['account', 'log', 'login', 'order'].map((name) => space(name));
@@ -70,11 +71,14 @@ describe('a selector with typed keys', () => {
 
   it('needs only the rights of the space to list all of it', async () => {
     const rights = [['order'], [['order']]];
-    await simulate({ roles: { shop: { read: rights } }, users: { ann: ['shop'] } }, async ({ db, cluster }) => {
-      await fill(db);
-      const ann = await cluster.connect({ user: 'ann' });
-      expect([await ann.count(order.all), await ann.transaction((tx) => tx.count(order.all))]).toEqual([4, 4]);
-    });
+    await simulate(
+      { nodes: apiNodes, roles: { shop: { read: rights } }, users: { ann: ['shop'] } },
+      async ({ db, cluster }) => {
+        await fill(db);
+        const ann = await cluster.connect({ user: 'ann' });
+        expect([await ann.count(order.all), await ann.transaction((tx) => tx.count(order.all))]).toEqual([4, 4]);
+      },
+    );
   });
 });
 

@@ -2,6 +2,7 @@
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { z } from 'zod';
 import { space } from '../../../client/index.ts';
+import { apiNodes } from '../../nodes.ts';
 import { everywhere } from './everywhere.ts';
 
 interface Account {
@@ -19,7 +20,7 @@ describe('a space', () => {
   it('makes ordinary keys', async () => {
     expect(account('alice')).toEqual(['account', 'alice']);
     expect(mail(7, true)).toEqual(['mail', 7, true]);
-    const { result } = await everywhere({}, async ({ db }) => {
+    const { result } = await everywhere({ nodes: apiNodes }, async ({ db }) => {
       await db.set(account('alice'), { balance: 5n, opened });
       return db.get(['account', 'alice']);
     });
@@ -27,7 +28,7 @@ describe('a space', () => {
   });
 
   it('gives the types of what is read and written, on a database and in transactions', async () => {
-    await everywhere({}, async ({ db }) => {
+    await everywhere({ nodes: apiNodes }, async ({ db }) => {
       await db.set(account('alice'), { balance: 5n, opened });
       const alice = await db.get(account('alice'));
       expectTypeOf(alice).toEqualTypeOf<Account | undefined>();
@@ -59,7 +60,7 @@ describe('a space', () => {
 
 describe('a space with a schema', () => {
   it('refuses an invalid value, names its key and path, and writes nothing', async () => {
-    await everywhere({}, async ({ db }) => {
+    await everywhere({ nodes: apiNodes }, async ({ db }) => {
       const wrong = { to: 'a@b.c', lines: [{ text: 'hello' }, { text: 5 }] } as never;
       const message = expect.stringMatching(/\[ 'mail', 1 \] does not fit at lines\.1\.text: /) as string;
       const expected = { code: 'value-invalid', message, details: { key: ['mail', 1], path: ['lines', 1, 'text'] } };
@@ -75,7 +76,7 @@ describe('a space with a schema', () => {
   });
 
   it('fills in defaults, also for values stored earlier, and refuses stored values that are invalid', async () => {
-    await everywhere({}, async ({ db }) => {
+    await everywhere({ nodes: apiNodes }, async ({ db }) => {
       await db.set(mail(1), { to: 'a@b.c' });
       expect(await db.get(['mail', 1])).toEqual({ to: 'a@b.c', lines: [] });
       await db.set(['mail', 2], { to: 'd@e.f' });
@@ -89,7 +90,7 @@ describe('a space with a schema', () => {
   });
 
   it('refuses schemas whose values could not be read again', async () => {
-    await everywhere({}, async ({ db }) => {
+    await everywhere({ nodes: apiNodes }, async ({ db }) => {
       const day = space(
         'day',
         z.string().transform((text) => new Date(text)),

@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { commitProtocols, limits, type ChangeBatch, type Watch } from '../../../client/index.ts';
 import { PageCall } from '../../../client/ranges/page-call.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
 import { everywhere } from './everywhere.ts';
 
 const nextOf = async (watch: Watch): Promise<ChangeBatch> => (await watch.next()).value as ChangeBatch;
@@ -10,7 +11,7 @@ const nextOf = async (watch: Watch): Promise<ChangeBatch> => (await watch.next()
 it.each(commitProtocols)(
   '%s: watch and expiry',
   async (protocol) =>
-    void (await simulate({}, async ({ cluster, sleep, date }) => {
+    void (await simulate({ nodes: 3 }, async ({ cluster, sleep, date }) => {
       const db = await cluster.connect({ protocol });
       await db.set(['a', 0], 'before');
       const watch = db.watch(['a']);
@@ -37,7 +38,7 @@ it.each(commitProtocols)(
 
 describe('a watch', () => {
   it('delivers a version of several pages as one event, and gives each partition range its share', () =>
-    everywhere({}, async ({ db }) => {
+    everywhere({ nodes: apiNodes }, async ({ db }) => {
       const { at: from } = await db.snapshot();
       const keys = [0, 1, 2, 3, 4, 5, 6, 7].map((i) => ['a', i]);
       await db.transaction((tx) => keys.forEach((key) => tx.set(key, new Uint8Array(150_000))));
@@ -67,7 +68,7 @@ describe('a watch', () => {
     }));
 
   it('advances its cursor while it is idle', () =>
-    simulate({ history: { windowMs: 5_000 } }, async ({ db }) => {
+    simulate({ nodes: apiNodes, history: { windowMs: 5_000 } }, async ({ db }) => {
       const watch = db.watch(['a']);
       await watch.ready;
       const old = watch.cursor;
@@ -80,7 +81,7 @@ describe('a watch', () => {
     }));
 
   it('ends when it or its database is closed, or when it is cancelled; many watches block no list', () =>
-    simulate({}, async ({ db, sleep, now }) => {
+    simulate({ nodes: apiNodes }, async ({ db, sleep, now }) => {
       const stop = new AbortController();
       const watches = Array.from({ length: 100 }, (_, i) =>
         db.watch([['a']], { signal: i === 1 ? stop.signal : undefined }),
@@ -103,7 +104,7 @@ describe('a watch', () => {
   it.each([1, 2, 3])(
     'shares requests with watches that are ahead, behind or closing: seed %i',
     async (seed) =>
-      void (await simulate({ seed }, async (stage) => {
+      void (await simulate({ nodes: apiNodes, seed }, async (stage) => {
         const { db, sleep } = stage;
         const { at: from } = await db.snapshot();
         const follow = async (pauseMs: number, watch = db.watch(['a'], { from })): Promise<unknown[]> => {
@@ -131,7 +132,7 @@ describe('a watch', () => {
   );
 
   it('skips the changes that it has already seen in a shared reply, and can end independently', () =>
-    everywhere({}, async ({ db }) => {
+    everywhere({ nodes: apiNodes }, async ({ db }) => {
       const ahead = db.watch(['a']);
       await ahead.ready;
       const from = ahead.cursor;
@@ -160,7 +161,7 @@ describe('a watch', () => {
     }));
 
   it('has no open request at any node while its consumer is busy', () =>
-    simulate({}, async ({ db, sleep }) => {
+    simulate({ nodes: apiNodes }, async ({ db, sleep }) => {
       const open = async (): Promise<number> =>
         (await db.status()).reduce((sum, { history }) => sum + (history?.watches ?? NaN), 0);
       const watch = db.watch(['a']);
@@ -176,7 +177,7 @@ describe('a watch', () => {
     }));
 
   it('refuses invalid options', () =>
-    everywhere({}, async ({ db }) => {
+    everywhere({ nodes: apiNodes }, async ({ db }) => {
       const odd: object[] = [
         { from: 'x' },
         { from: 2 ** 53 - 1 },
@@ -192,7 +193,7 @@ describe('a watch', () => {
 
 describe('an expiry', () => {
   it('is removed by a set, and kept by atomic operations', () =>
-    simulate({}, async ({ db, sleep }) => {
+    simulate({ nodes: apiNodes }, async ({ db, sleep }) => {
       const hit = (): Promise<void> => db.transaction((tx) => tx.add('hits', 1, { max: 2, expireInMs: 1_000 }));
       await db.set('kept', 1, { expireInMs: 1_000 });
       await db.set('kept', 2);
@@ -208,7 +209,7 @@ describe('an expiry', () => {
     }));
 
   it('applies to gets and lists from the exact expiry time', () =>
-    simulate({}, async ({ db, sleep, date }) => {
+    simulate({ nodes: apiNodes }, async ({ db, sleep, date }) => {
       const reads = [
         () => db.get('a'),
         () => db.transaction((tx) => tx.get('a')),

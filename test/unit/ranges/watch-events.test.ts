@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Database, WatchOptions } from '../../../client/index.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
 
 const end = ['k', 'end'];
 
@@ -18,7 +19,7 @@ async function eventsFrom(db: Database, from: WatchOptions['from'], keysOnly = f
 
 describe('a deletion', () => {
   it.each([false, true])('is reported once for a key that existed, and never for another (keysOnly: %s)', (keysOnly) =>
-    simulate({}, async ({ db, sleep }) => {
+    simulate({ nodes: apiNodes }, async ({ db, sleep }) => {
       await db.set(['k', 'gone'], 1);
       await db.delete(['k', 'gone']);
       const { version } = await db.set(['k', 'old'], 1);
@@ -32,7 +33,7 @@ describe('a deletion', () => {
   );
 
   it('of an absent key reaches only the watch that accepts it, although another one waits for the same range', () =>
-    simulate({}, async ({ db, sleep }) => {
+    simulate({ nodes: apiNodes }, async ({ db, sleep }) => {
       const { version: from } = await db.set(['k', 'old'], 1);
       const [accepting, ordinary] = [db.watch(['k'], { from }), db.watch(['k'], { from })];
       accepting.acceptsVoidDeletions = true;

@@ -1,13 +1,7 @@
 /** Child processes for tests: what a process leaves behind when it is killed, only a killed process can show. */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import ts from 'typescript';
-
-const root = fileURLToPath(new URL('../../../', import.meta.url));
-const compilerOptions: ts.CompilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022, verbatimModuleSyntax: true, rewriteRelativeImportExtensions: true };
 
 export interface Child {
   /** The lines it has printed so far. */
@@ -28,47 +22,21 @@ export interface Child {
   readonly ended: Promise<number | NodeJS.Signals>;
 }
 
-/** Runs scripts of `children/`, compiled into a directory that the caller removes. */
-export class ChildRunner {
-  readonly #directory: string;
-  readonly #compiled = new Set<string>();
-
-  constructor(directory: string) {
-    this.#directory = directory;
-    mkdirSync(directory, { recursive: true });
-    writeFileSync(join(directory, 'package.json'), '{ "type": "module" }');
-    symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
-  }
-
+/** Runs the built scripts of `children/`. */
+export const children = {
   run(script: string, ...args: string[]): Child {
-    const compiled = this.#compile(pathOf(script));
-    return watch(script, spawn(process.execPath, [compiled, ...args], { stdio: ['ignore', 'pipe', 'pipe'] }));
-  }
+    return watch(script, spawn(process.execPath, [pathOf(script), ...args], { stdio: ['ignore', 'pipe', 'pipe'] }));
+  },
 
-  /** Runs a script under a limit as the shell sets it: `-f 64` for files of at most 64 blocks (of 512 or 1,024 bytes). */
+  /** Runs a script under a limit of the shell: `-f 64` allows files of at most 64 blocks (of 512 or 1,024 bytes). */
   runLimited(limit: string, script: string, ...args: string[]): Child {
-    const compiled = this.#compile(pathOf(script));
     const command = `ulimit ${limit}; exec "$0" "$@"`;
-    return watch(script, spawn('/bin/sh', ['-c', command, process.execPath, compiled, ...args], { stdio: ['ignore', 'pipe', 'pipe'] }));
-  }
-
-  /** Compiles a source and what it imports of the project, at the same places below the directory; returns the path. */
-  #compile(path: string): string {
-    const output = join(this.#directory, relative(root, path)).replace(/\.ts$/, '.js');
-    if (this.#compiled.has(path)) return output;
-    this.#compiled.add(path);
-    const source = readFileSync(path, 'utf8');
-    mkdirSync(dirname(output), { recursive: true });
-    writeFileSync(output, ts.transpileModule(source, { compilerOptions }).outputText);
-    for (const { fileName } of ts.preProcessFile(source).importedFiles) {
-      if (fileName.startsWith('.')) this.#compile(join(dirname(path), fileName));
-    }
-    return output;
-  }
-}
+    return watch(script, spawn('/bin/sh', ['-c', command, process.execPath, pathOf(script), ...args], { stdio: ['ignore', 'pipe', 'pipe'] }));
+  },
+};
 
 function pathOf(script: string): string {
-  return fileURLToPath(new URL(`./children/${script}`, import.meta.url));
+  return fileURLToPath(new URL(`../../../dist/test/unit/runtime/children/${script.replace(/\.ts$/, '.js')}`, import.meta.url));
 }
 
 function watch(script: string, child: ChildProcess): Child {

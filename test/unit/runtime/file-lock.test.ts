@@ -13,11 +13,10 @@ import { loadLinuxBuild, lockFile } from '../../../node/runtime/file-lock.ts';
 import { RealDisk } from '../../../node/runtime/real-disk.ts';
 import { syncDirectory } from '../../../node/runtime/sync-directory.ts';
 import { temporaryDirectory, until } from './bench.ts';
-import { ChildRunner } from './child.ts';
+import { children } from './child.ts';
 
-const compiled = temporaryDirectory();
-const children = new ChildRunner(compiled.path);
-afterAll(() => compiled.remove());
+const elsewhere = temporaryDirectory();
+afterAll(() => elsewhere.remove());
 
 let directory;
 beforeEach(() => {
@@ -33,8 +32,8 @@ describe('the directory lock', () => {
     // The two platforms name their sockets differently, so only the file lock is shared.
     const holder = children.run('lock-holder.ts', directory.path, 'darwin');
     await holder.printed(1);
-    fs.symlinkSync(directory.path, join(compiled.path, 'link'));
-    await expect(lockDirectory(join(compiled.path, 'link'))).rejects.toBeInstanceOf(DirectoryLocked);
+    fs.symlinkSync(directory.path, join(elsewhere.path, 'link'));
+    await expect(lockDirectory(join(elsewhere.path, 'link'))).rejects.toBeInstanceOf(DirectoryLocked);
     holder.kill();
     await holder.ended;
     await (await lockDirectory(directory.path, 'darwin')).release();

@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from 'vites
 import { makeLog } from '../../../node/runtime/log.ts';
 import { Output } from '../../../node/runtime/output.ts';
 import { temporaryDirectory } from './bench.ts';
-import { ChildRunner } from './child.ts';
+import { children } from './child.ts';
 
 describe('lines that nobody takes', () => {
   let taken = '';
@@ -74,9 +74,8 @@ describe('lines that nobody takes', () => {
 });
 
 describe('a process', () => {
-  const compiled = temporaryDirectory();
-  const children = new ChildRunner(compiled.path);
-  afterAll(() => compiled.remove());
+  const directory = temporaryDirectory();
+  afterAll(() => directory.remove());
 
   it('goes on while nobody reads its log, and loses none of a few lines', async () => {
     const child = children.run('talker.ts', '3000');
@@ -89,7 +88,7 @@ describe('a process', () => {
   });
 
   it('says why it ended on standard error if nobody takes its log, with the same exit code', async () => {
-    const child = children.run('fatal.ts', compiled.path, 'json');
+    const child = children.run('fatal.ts', directory.path, 'json');
     child.hangUp();
     expect(await child.ended).toBe(70);
     expect(child.complaints).toContain('the journal cannot be trusted');

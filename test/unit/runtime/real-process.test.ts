@@ -1,15 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
-import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { DirectoryLocked, lockDirectory } from '../../../node/runtime/directory-lock.ts';
 import { RealDisk } from '../../../node/runtime/real-disk.ts';
 import { nodeExitCodes } from '../../../node/runtime/exit-codes.ts';
 import { realBench, temporaryDirectory, until } from './bench.ts';
-import { ChildRunner } from './child.ts';
-
-const compiled = temporaryDirectory();
-const children = new ChildRunner(compiled.path);
-afterAll(() => compiled.remove());
+import { children } from './child.ts';
 
 let directory: ReturnType<typeof temporaryDirectory>;
 beforeEach(() => {

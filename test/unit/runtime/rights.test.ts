@@ -1,13 +1,9 @@
 /** Files owned by another user, the permissions of new files, and processes with insufficient limits. */
 import { chmodSync, chownSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { temporaryDirectory } from './bench.ts';
-import { ChildRunner } from './child.ts';
-
-const compiled = temporaryDirectory();
-const children = new ChildRunner(compiled.path);
-afterAll(() => compiled.remove());
+import { children } from './child.ts';
 
 let directory: ReturnType<typeof temporaryDirectory>;
 let node: string;
