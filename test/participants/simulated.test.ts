@@ -32,7 +32,7 @@ describe('a joined transaction', () => {
   });
 
   it('needs one commit under load, and deletes the records that it opened in advance', async () => {
-    await simulate({}, async ({ db, cluster, sleep }) => {
+    await simulate({ nodes: 1 }, async ({ db, cluster, sleep }) => {
       const database = cluster.database('billing');
       const billing = database.participant(db);
       const run = (options) => db.transaction(async (tx) => (await tx.join(billing)).add('n', 1), options);
@@ -49,7 +49,7 @@ describe('a joined transaction', () => {
   });
 
   it('rolls back when the function throws or a bound is crossed, and runs again after a conflict', async () => {
-    await simulate({}, async ({ db, cluster, sleep }) => {
+    await simulate({ nodes: 1 }, async ({ db, cluster, sleep }) => {
       const database = cluster.database('billing');
       const billing = database.participant(db);
       const run = (more) =>
@@ -74,7 +74,7 @@ describe('a joined transaction', () => {
     ['locks', {}],
     ['pools', { connections: 1 }],
   ])('ends a cycle of %s across two databases by a retry', async (cycle, options) => {
-    await simulate({}, async ({ db, cluster, sleep }) => {
+    await simulate({ nodes: 1 }, async ({ db, cluster, sleep }) => {
       const databases = [cluster.database('billing'), cluster.database('stock')];
       const participants = databases.map((database) => database.participant(db, options));
       let runs = 0;
@@ -93,7 +93,7 @@ describe('a joined transaction', () => {
   });
 
   it('ends a cycle between a key reservation and a row lock', async () => {
-    await simulate({}, async ({ db, cluster, sleep }) => {
+    await simulate({ nodes: 1 }, async ({ db, cluster, sleep }) => {
       const database = cluster.database('billing');
       const billing = database.participant(db);
       const steps = [
@@ -168,7 +168,7 @@ describe('a joined transaction', () => {
   });
 
   it('names its misuse, and commits nothing', async () => {
-    await simulate({}, async ({ db, cluster, sleep }) => {
+    await simulate({ nodes: 1 }, async ({ db, cluster, sleep }) => {
       const database = cluster.database('billing');
       const billing = database.participant(db, { connections: 1 });
       const refuses = (fn, message, options) => expect(db.transaction(fn, options)).rejects.toThrow(message);
@@ -193,7 +193,7 @@ describe('a joined transaction', () => {
   it('needs the rights to the records of its participants, and no others', async () => {
     const rights = [['order'], featurePrefix('participant', 'billing')];
     const roles = { shop: { read: rights, write: rights } };
-    await simulate({ roles, users: { shop: ['shop'] } }, async ({ cluster }) => {
+    await simulate({ nodes: 1, roles, users: { shop: ['shop'] } }, async ({ cluster }) => {
       const shop = await cluster.connect({ user: 'shop' });
       const run = (name) =>
         shop.transaction(async (tx) => {
@@ -231,7 +231,7 @@ async function strand({ db, cluster, sleep }, isCommitted) {
 
 describe('recovery', () => {
   it.each([true, false])('runs in any client that has the participant; committed: %s', async (isCommitted) => {
-    await simulate({}, async (simulation) => {
+    await simulate({ nodes: 1 }, async (simulation) => {
       const { db, sleep } = simulation;
       const { database, billing } = await strand(simulation, isCommitted);
       expect((await db.participants.list(billing)).open).toMatchObject([
@@ -249,7 +249,7 @@ describe('recovery', () => {
   it.each([true, false])(
     'reports a branch that was finished against the decision; committed: %s',
     async (isCommitted) => {
-      await simulate({}, async (simulation) => {
+      await simulate({ nodes: 1 }, async (simulation) => {
         const { db, sleep } = simulation;
         const { database, billing, branch } = await strand(simulation, isCommitted);
         await expect(db.participants.forget(billing, branch)).rejects.toThrow('still needs its record');
@@ -264,7 +264,7 @@ describe('recovery', () => {
   );
 
   it.each([true, false])('accepts a branch that was finished as decided; committed: %s', async (isCommitted) => {
-    await simulate({}, async (simulation) => {
+    await simulate({ nodes: 1 }, async (simulation) => {
       const { database, billing, branch } = await strand(simulation, isCommitted);
       database.finishByHand(branch, isCommitted ? 'commit' : 'rollback');
       await simulation.sleep(10_000);
@@ -273,7 +273,7 @@ describe('recovery', () => {
   });
 
   it('keeps the decision when another program uses the name for another database', async () => {
-    await simulate({}, async (simulation) => {
+    await simulate({ nodes: 1 }, async (simulation) => {
       const { db, cluster } = simulation;
       const { database, billing } = await strand(simulation, true);
       const impostor = cluster.database('stock').participant(db, { name: 'billing' });
@@ -313,7 +313,7 @@ describe('recovery', () => {
   });
 
   it('does not abort a slow transaction before its deadline', async () => {
-    await simulate({}, async ({ db, cluster, sleep }) => {
+    await simulate({ nodes: 1 }, async ({ db, cluster, sleep }) => {
       const billing = cluster.database('billing').participant(db);
       await db.transaction((tx) => tx.join(billing).then(() => sleep(40_000)), { timeoutMs: 60_000 });
       expect(db.stats.retries).toBe(0);
@@ -333,7 +333,7 @@ it('the bank stays exact under crashes at every step', async () => {
 
 describe('the conformance suite', () => {
   async function check(mistake) {
-    const { result } = await simulate({}, ({ db, cluster, sleep }) => {
+    const { result } = await simulate({ nodes: 1 }, ({ db, cluster, sleep }) => {
       const database = cluster.database('billing');
       return participantConformance({
         create() {
