@@ -1,10 +1,13 @@
 /** Backups from a program. Unlike the commands, these print nothing, handle no signals, and reject with DtpError. */
+import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { encryptionByVariables, encryptionOption } from '../config/key-source.ts';
+import { join } from 'node:path';
+import { encryptionByVariables, encryptionOption, type EncryptionSettings } from '../config/key-source.ts';
 import type { Router } from '../connection/routing.ts';
 import { loadEngine } from '../embedded/engine.ts';
 import { KeyError } from '../formats/encryption/keyring.ts';
 import { invalid, timeoutMsOf } from '../options.ts';
+import { embeddedNodeId } from '../wire/embedded.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { checkAll, checks, locationOf } from './api-options.ts';
@@ -27,6 +30,7 @@ import { restoreFrom } from './restore-cluster.ts';
 import { backUp, checkKey, type Job } from './run.ts';
 import { checkSchedule, isTransient, keepSeries } from './schedule.ts';
 import { StartUp } from './start-up.ts';
+import { Catalog } from './stream/catalog.ts';
 import { Continuous, type ContinuousOptions } from './stream/continuous.ts';
 import { NotOwner } from './stream/ownership.ts';
 import { Target, type TargetOptions } from './target.ts';
@@ -50,6 +54,7 @@ interface Reporter extends Pick<ContinuousOptions, 'onBackup' | 'onError' | 'onA
 
 /** How long the start of a schedule waits for the check of its settings, and for a stream's first backup. */
 const checkMs = 5_000;
+const keyCheckMs = 5_000;
 const running = new Set<Call<unknown>>();
 const ignore = (): void => {};
 const closed = (): DtpError => new DtpError('closed', 'The database was closed.');
@@ -176,6 +181,28 @@ export function checkStartUp(options: OpenBackupOptions): void {
   checkAll('backup', options, checks.open);
   locationOf(options.target);
   if ((options.continuous as unknown) === false) throw invalid('backup.continuous', 'true', false);
+}
+
+/**
+ * A new directory is bound to its key, so a wrong one is refused before that. Until the directory exists, nothing keeps
+ * other processes from creating it, so the check does not wait for a slow store.
+ */
+export async function checkKeyOfNewDirectory(
+  location: string,
+  options: OpenBackupOptions,
+  encryption: EncryptionSettings,
+): Promise<void> {
+  if (options.encryption !== undefined || existsSync(join(location, embeddedNodeId))) return;
+  const { target, s3, timeoutMs } = options;
+  const signal = AbortSignal.any([AbortSignal.timeout(keyCheckMs), ...(options.signal ? [options.signal] : [])]);
+  const refusal = await start(null, target, { s3, timeoutMs, signal }, async (found) => {
+    const series = new Target(found.path, found.remote, { ...found.options, encryption: () => encryption }).folder();
+    return Catalog.of(series)
+      .then((catalog) => catalog.head())
+      .catch((error: unknown) => error);
+  }).result.catch(ignore);
+  // The restore reports all other failures.
+  if (refusal instanceof KeyError && !refusal.isTemporary) throw publicError(refusal);
 }
 
 /** Resolves when the application may use the database. `close` ends the stream. */

@@ -92,6 +92,8 @@ export async function open(location: string | URL | readonly string[], options: 
       if (checked.readOnly) throw invalid('readOnly', 'false with backup', readOnly);
       (await backupApi()).checkStartUp(backup);
     }
+    if (typeof parsed === 'string' && parsed !== memoryLocation && backup !== undefined && checked.encryption)
+      await (await backupApi()).checkKeyOfNewDirectory(parsed, backup, checked.encryption);
     if (typeof parsed === 'string') return await openEmbedded({ ...checked, location: parsed }, others, { backup });
     const complete = await withNodes({ ...others, nodes: parsed });
     const settings = { ...settingsOf(complete), readOnly: checked.readOnly, encryption: checked.encryption };

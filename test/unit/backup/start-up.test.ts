@@ -1,4 +1,5 @@
 /** The option `backup` of `open`, and failed restores, with real embedded databases. */
+import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -39,6 +40,21 @@ it('close rejects if the last changes cannot be stored', async () => {
   await db.set('a', 1);
   await expect(db.close()).rejects.toMatchObject({ code: 'backup-unavailable', details: { reason: 'not-stored' } });
   await expect(db.get('a')).rejects.toMatchObject({ code: 'closed' });
+});
+
+it('a wrong key leaves no directory behind, and two handles then share one drill', async () => {
+  const [right, wrong] = [1, 2].map(() => ({ key: { value: randomBytes(32) } }));
+  const backup = { target: at('encrypted'), onError() {}, onNote: vi.fn() };
+  const first = await opened(':memory:', { backup, encryption: right });
+  expect(backup.onNote.mock.calls.join()).toContain('has no backup, so the database starts empty');
+  await first.set('a', 1);
+  await first.close();
+  await expect(open(at('staging'), { backup, encryption: wrong })).rejects.toMatchObject({ code: 'invalid-argument' });
+  expect(fs.existsSync(at('staging'))).toBe(false);
+  const drills = [1, 2].map(() => opened(at('staging'), { backup: { ...backup, drill: true }, encryption: right }));
+  for (const db of await Promise.all(drills)) expect(await db.get('a')).toBe(1);
+  expect(backup.onNote.mock.calls.filter(([note]) => note.startsWith('Restored'))).toHaveLength(1);
+  expect(fs.readdirSync(at('staging'))).toEqual(['n1']);
 });
 
 it('a database stays closed after a failed restore, unless there is no backup', async () => {
