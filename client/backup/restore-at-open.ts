@@ -4,7 +4,6 @@
  * Any number of processes may do this on one database, and each may die at any point. The database stays closed from
  * their first look at it until its rows and their origin are stored, and each attempt starts from what it has recorded.
  */
-import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { RawCluster } from './cluster.ts';
 import { BackupFault, TargetBusy } from './fault.ts';
@@ -14,6 +13,7 @@ import { unfinishedRestore } from './restore-by-transactions.ts';
 import { afterFailure, finishRestore, restoreCluster } from './restore-cluster.ts';
 import { placeOf, planIfClosing, readPlan, type RestorePlan } from './restore-plan.ts';
 import { checkRights, withLock, type Job } from './run.ts';
+import { alone } from './s3/restore-lock.ts';
 import { Catalog } from './stream/catalog.ts';
 import { hasCode } from './stream/feed.ts';
 import { isBlank } from './stream/ownership.ts';
@@ -120,7 +120,7 @@ async function drill(job: Job, cluster: RawCluster): Promise<void> {
     try {
       // A process that cannot reach the store must not keep the others waiting.
       await target.stored.names();
-      if (!(await alone(job, () => restore(job, true)))) await pause(target, pollMs);
+      if (!(await alone(target.options, () => restore(job, true)))) await pause(target, pollMs);
       else if (before === undefined || !records.isKept) return;
     } catch (error) {
       // Without a directory there is no lock, and the process that loses a race is refused.
@@ -160,7 +160,8 @@ async function fill(job: Job, cluster: RawCluster, opening: Opening): Promise<vo
         hasWaited = true;
         // `waitMs` limits the wait for the owner, and not that for another process's restore of this database.
         const isLate = target.nowMs + beginningMs >= opening.untilMs;
-        if (isLate && !(await alone(job, () => Promise.resolve()))) siblingUntilMs = target.nowMs + beginningMs;
+        if (isLate && !(await alone(target.options, () => Promise.resolve())))
+          siblingUntilMs = target.nowMs + beginningMs;
         if (target.nowMs < Math.max(opening.untilMs, siblingUntilMs)) {
           await pause(target, error instanceof Reserved ? error.waitMs : pollMs);
           continue;
@@ -183,14 +184,15 @@ async function restoreHeld(job: Job, cluster: RawCluster): Promise<void> {
     return withLock(job, (held) => restoreHeld(held, cluster), { waits: false });
   const { stage, plan } = await stateOf(job, cluster);
   if (stage === 'empty' && plan?.isDrill !== true && (await catalog.isEmpty())) return startEmpty(job, cluster);
-  while (!(await alone(job, () => restore(job, false)))) await pause(target, pollMs);
+  while (!(await alone(target.options, () => restore(job, false)))) await pause(target, pollMs);
 }
 
 /** This is right at the very first start, and a disaster after a typing error, so it is never silent. */
 async function startEmpty(job: Job, cluster: RawCluster): Promise<void> {
   await reopen(cluster);
   await checkRights(job, cluster);
-  const message = `${job.target.path} has no backup, so the database starts empty. If it should have data, stop the program and check backup.target.`;
+  const advice = 'If it should have data, stop the program and check backup.target.';
+  const message = `${job.target.path} has no backup, so the database starts empty. ${advice}`;
   job.onNote(message);
   cluster.calls.router.environment.warn?.(`open: ${message}`);
 }
@@ -245,17 +247,6 @@ async function pickFor(
     if (error instanceof BackupFault) return pick();
     throw error;
   }
-}
-
-/** Spares the other processes of a directory the download. Resolves to false if one of them is at work. */
-async function alone({ target }: Job, work: () => Promise<void>): Promise<boolean> {
-  const { dataDirectory, lockDirectory } = target.options;
-  const locking = dataDirectory === undefined ? undefined : lockDirectory(join(dataDirectory, '.dtp-restore'));
-  // The restore is correct without the lock.
-  const lock = await locking?.catch((error: Error) => (error.name === 'DirectoryLocked' ? null : undefined));
-  if (lock === null) return false;
-  await work().finally(() => lock?.release());
-  return true;
 }
 
 async function pause(target: Target, ms: number): Promise<void> {

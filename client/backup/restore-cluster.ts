@@ -106,7 +106,7 @@ async function recordOrigin(
   const isDrill = options.drill === true || records.isDrill;
   await cluster.recordBackup(0, { source: (isDrill ? drillPrefix : '') + momentId(backup.manifest) });
   // A later restore can repeat only the changes that depend on one row.
-  await recordRestore(cluster, records, { link: backup.cut && !hasHolds ? { ...backup.cut, loaded } : undefined });
+  await recordRestore(cluster, records, { [hasHolds ? 'unlinked' : 'link']: backup.cut && { ...backup.cut, loaded } });
   if (hasLedger)
     await writePlan(cluster, { ...(await readPlan(cluster)), ...placeOf(backup), isDrill, awaitsLedger: true });
 }

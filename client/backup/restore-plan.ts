@@ -26,8 +26,8 @@ export const placeOf = ({ cut, manifest }: Picked): Pick<RestorePlan, 'run' | 'a
 
 /** Unlike other facts, a plan holds in every timeline, because the restore starts a new one. */
 export async function readPlan(cluster: RawCluster): Promise<RestorePlan | undefined> {
-  const [newest] = (await cluster.backupStatus()).toSorted((a, b) => (b.recordsVersion ?? 0) - (a.recordsVersion ?? 0));
-  return (newest?.records?.find((each) => each.name === name)?.facts as { plan?: RestorePlan } | undefined)?.plan;
+  const { all } = await readRecords(cluster, '');
+  return (all.find((each) => each.name === name)?.facts as { plan?: RestorePlan } | undefined)?.plan;
 }
 
 /** Undefined removes the plan. */

@@ -3,14 +3,14 @@ import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
 import { addToSeries, type Job, type RunOptions, type Taken } from '../run.ts';
 import { randomHex } from '../timing.ts';
-import { hasHistory } from './feed.ts';
+import { hasHistory, readChanges } from './feed.ts';
 import { stopOlderReleases } from './files.ts';
 import { cutOf } from './locate.ts';
-import { isBlank, type Standing } from './ownership.ts';
+import { isBlank, positionIn, type Standing } from './ownership.ts';
 import { planFor } from './plan.ts';
 import { guardAgainstPruning } from './pruning-guard.ts';
 import { restoreRecord, tryRecord, type Facts, type Position } from './records.ts';
-import { runName, writeStart, type Link, type RunStart } from './runs.ts';
+import { runName, writeStart, type Cut, type Link, type RunStart } from './runs.ts';
 
 export interface Run {
   readonly name: string;
@@ -73,6 +73,7 @@ export async function beginRun(job: Job, cluster: RawCluster, standing: Standing
       from,
       timeMs,
       parent: fork?.link ?? null,
+      restored: fork === null && position === undefined ? await unchangedRestore(cluster, standing, from) : undefined,
       isRecorded,
       isHandover,
       keepForMs,
@@ -106,11 +107,15 @@ export async function beginRun(job: Job, cluster: RawCluster, standing: Standing
   return { ...(run as Run), taken };
 }
 
-/** The database's position in the newest run that the series has. */
-async function positionIn({ catalog, records }: Standing): Promise<Position | undefined> {
-  for (const position of records.positions.toSorted((a, b) => (a.run < b.run ? 1 : -1)))
-    if ((await catalog.branch(position.run)) !== null) return position;
-  return undefined;
+/** The state that the database was restored from, if it still has that at this version. */
+async function unchangedRestore(cluster: RawCluster, { records }: Standing, upTo: Version): Promise<Cut | undefined> {
+  const { link, unlinked = link } = records.facts.get(restoreRecord) ?? {};
+  if (unlinked?.loaded === undefined) return undefined;
+  const { loaded, ...cut } = unlinked;
+  const { line } = records;
+  if (!(await hasHistory(cluster, line, loaded.at))) return undefined;
+  const { rows } = await readChanges(cluster, { line, since: loaded.at, upTo, bytesMax: 1 });
+  return rows.length === 0 ? cut : undefined;
 }
 
 async function forkOf(cluster: RawCluster, { catalog, records }: Standing, position?: Position): Promise<Fork | null> {

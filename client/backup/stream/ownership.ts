@@ -1,20 +1,16 @@
 /** Whether a database may add to a series. Only recorded facts decide that (docs/how-backups-work.md). */
-import { isLedgerKey, prefixesKey } from '../../formats/ledger/rows.ts';
-import { accessKey } from '../../wire/auth/access-record.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
-import { dueMsOf } from '../../wire/values/expiry.ts';
 import { otherOrigin } from '../backup.ts';
 import type { RawCluster } from '../cluster.ts';
-import { BackupFault, unlessDamaged } from '../fault.ts';
+import { BackupFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import { draftName, manifestName } from '../manifest.ts';
-import { isSameValue, type Pair, type Row } from '../rows.ts';
-import { Catalog, type Branch, type Tail } from './catalog.ts';
+import { Catalog, type Branch } from './catalog.ts';
 import { streamName } from './files.ts';
-import { segmentsOf } from './plan.ts';
 import { hasPruningGuard } from './pruning-guard.ts';
-import { readRecords, restoreRecord, type Records } from './records.ts';
-import { runPattern } from './runs.ts';
+import { readRecords, restoreRecord, type Position, type Records } from './records.ts';
+import { runPattern, type Cut } from './runs.ts';
+import { changesNothing } from './unchanged.ts';
 
 /** The series belongs to another database. */
 export class NotOwner extends BackupFault {
@@ -86,7 +82,7 @@ async function hasAllChanges(cluster: RawCluster, standing: Standing, isStartUp:
   const { catalog, records, head } = standing;
   const restored = records.facts.get(restoreRecord)?.link;
   const [sourceLine, sourceAt] = records.source?.split('@') ?? [];
-  const hasOwned = records.positions.some(({ run }) => catalog.runs.includes(run));
+  const own = await positionIn(standing);
   // Backups after a run do not open the series to the copies that the run excludes.
   const lastRun = catalog.runs.length === 0 ? null : await catalog.branch(catalog.runs.at(-1) as string);
   const newest = head?.line === records.line && lastRun?.line === records.line ? lastRun : head;
@@ -99,51 +95,39 @@ async function hasAllChanges(cluster: RawCluster, standing: Standing, isStartUp:
     if (position !== undefined) return position.upTo >= Math.min(upTo, tail.recorded);
     const isSource = restored === undefined || !branch.isRun ? sourceLine === line : restored.branch === id;
     const needed = Math.max(branch.begin.instant, Math.min(upTo, tail.changed, tail.sealedAt));
-    if (isSource && !hasOwned && Number(sourceAt) >= needed) return tail.hasStream || lastRun !== null || isStartUp;
-    const fork = await forkFrom(standing, branch);
+    if (isSource && own === undefined && Number(sourceAt) >= needed)
+      return tail.hasStream || lastRun !== null || isStartUp;
+    const fork = await forkFrom(catalog, own?.run, branch);
     if (fork !== undefined && fork >= Math.min(upTo, tail.changed)) return true;
-    if (!start?.parent || start.isHandover || !(await changesNothing(cluster, branch, tail))) return false;
-    [branch, upTo] = [await catalog.branch(start.parent.branch), start.parent.at];
+    const parent = originOf(branch);
+    if (!parent || start?.isHandover === true || !(await changesNothing(cluster, catalog, branch))) return false;
+    [branch, upTo] = [await catalog.branch(parent.branch), parent.at];
   }
   return false;
 }
 
-/** The version at which this database's own runs have left the branch, if they descend from it. */
-async function forkFrom({ catalog, records }: Standing, { id, isRun }: Branch): Promise<Version | undefined> {
-  let run = catalog.runs.findLast((name) => records.positions.some((position) => position.run === name));
+/** The database's position in the newest run that the series has. A folder without its first file is no run yet. */
+export async function positionIn({ catalog, records }: Standing): Promise<Position | undefined> {
+  for (const position of records.positions.toSorted((a, b) => (a.run < b.run ? 1 : -1)))
+    if ((await catalog.branch(position.run)) !== null) return position;
+  return undefined;
+}
+
+/** The state with which a run began, as a place in the series. */
+const originOf = (branch: Branch | null): Cut | undefined => branch?.start?.parent ?? branch?.start?.restored;
+
+/** The version at which the run's ancestors have left the branch, if it descends from that. */
+async function forkFrom(
+  catalog: Catalog,
+  run: string | undefined,
+  { id, isRun }: Branch,
+): Promise<Version | undefined> {
   while (run !== undefined && runPattern.test(run) && (!isRun || run > id)) {
-    const parent = (await catalog.branch(run))?.start?.parent;
+    const parent = originOf(await catalog.branch(run));
     if (parent?.branch === id) return parent.at;
     run = parent?.branch;
   }
   return undefined;
-}
-
-/**
- * Whether the run has only changes that a node makes without an application, and that this database makes too: it
- * deletes expired keys, and seals the ledger. Any other deletion passes if this database lacks the key as well.
- */
-async function changesNothing(cluster: RawCluster, branch: Branch, tail: Tail): Promise<boolean> {
-  if (tail.changed === 0) return true;
-  const nowMs = cluster.wallMsAt((await cluster.origin()).at);
-  const agrees = ([changed, own]: Pair): boolean =>
-    changed?.value == null
-      ? own === undefined || (dueMsOf(own.value, own.version) ?? Infinity) <= nowMs
-      : changed.key === prefixesKey && own !== undefined && isSameValue(changed, own);
-  const matters = ({ key, version }: Row): boolean =>
-    key === accessKey ? version > branch.begin.instant : key === prefixesKey || !isLedgerKey(key);
-  const to = { branch: branch.id, at: tail.changed, changed: tail.changed };
-  const check = async (): Promise<boolean> => {
-    for await (const segment of segmentsOf({ branch, from: branch.begin.instant, to })) {
-      const content = await branch.files.read(segment);
-      if (content instanceof BackupFault) return false;
-      const rows = content.rows.filter(matters).sort((a, b) => (a.key < b.key ? -1 : 1));
-      if (rows.some(({ key, value }) => value !== null && key !== prefixesKey)) return false;
-      for await (const pairs of cluster.lookUp([rows])) if (!pairs.every(agrees)) return false;
-    }
-    return true;
-  };
-  return (await unlessDamaged(check())) === true;
 }
 
 /** Whether the series has no key and no change, so that nothing in it needs protection. */

@@ -30,7 +30,9 @@ export interface Facts extends NonNullable<BackupRecord['facts']> {
   readonly standbys?: Readonly<Record<string, Version>>;
   /** What a restore has loaded. */
   readonly link?: Link | undefined;
-  /** What `open` has begun to restore. */
+  /** In place of `link`, if a later restore could not repeat this one. */
+  readonly unlinked?: Link | undefined;
+  /** What `open` of 0.5.0 has begun to restore. */
   readonly pending?: { readonly run: string | undefined; readonly at: Version };
 }
 
@@ -102,7 +104,7 @@ export function tryRecord({ calls, options }: RawCluster, record: BackupRecord &
 export async function recordRestore(
   cluster: RawCluster,
   { line, isKept, nextEpoch: epoch }: Records,
-  facts: Pick<Facts, 'link' | 'pending'>,
+  facts: Pick<Facts, 'link' | 'unlinked'>,
 ): Promise<void> {
   if (isKept) await writeRecord(cluster.calls, { name: restoreRecord, facts: { epoch, serial: 0, line, ...facts } });
 }

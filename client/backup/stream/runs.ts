@@ -40,6 +40,8 @@ export interface RunStart {
   readonly timeMs: number;
   /** The state at `from`. Without it, the run begins with a backup. */
   readonly parent: Link | null;
+  /** Without a parent: the state that was restored, if nothing has changed between the restore and the backup. */
+  readonly restored?: Cut | undefined;
   /** False if the database could not store its position. */
   readonly isRecorded: boolean;
   readonly isHandover: boolean;

@@ -1,0 +1,55 @@
+/** Whether a database loses nothing if it passes over a run of another one. */
+import { isLedgerKey, prefixesKey } from '../../formats/ledger/rows.ts';
+import { accessKey } from '../../wire/auth/access-record.ts';
+import { dueMsOf } from '../../wire/values/expiry.ts';
+import { Backup } from '../backup.ts';
+import type { RawCluster } from '../cluster.ts';
+import { BackupFault, unlessDamaged } from '../fault.ts';
+import { reconcile } from '../reconcile.ts';
+import { allKeys, isSameValue, join, type Pair, type Row } from '../rows.ts';
+import type { Branch, Catalog } from './catalog.ts';
+import { segmentsOf } from './plan.ts';
+
+/**
+ * Whether the run has only changes that a node makes without an application, and that this database makes too: it
+ * deletes expired keys, and seals the ledger. Any other deletion passes if this database lacks the key as well.
+ */
+export async function changesNothing(cluster: RawCluster, catalog: Catalog, branch: Branch): Promise<boolean> {
+  const tail = await catalog.tail(branch);
+  if (tail.changed === 0) return true;
+  // The writer has died between a backup and its next heartbeat, so only that backup knows what happened before it.
+  if (tail.end !== tail.idleUntil && tail.stored === branch.begin.instant)
+    return equalsBackup(cluster, catalog, branch);
+  const nowMs = cluster.wallMsAt((await cluster.origin()).at);
+  const agrees = ([changed, own]: Pair): boolean =>
+    changed?.value == null
+      ? own === undefined || (dueMsOf(own.value, own.version) ?? Infinity) <= nowMs
+      : changed.key === prefixesKey && own !== undefined && isSameValue(changed, own);
+  const matters = ({ key, version }: Row): boolean =>
+    key === accessKey ? version > branch.begin.instant : key === prefixesKey || !isLedgerKey(key);
+  const to = { branch: branch.id, at: tail.changed, changed: tail.changed };
+  const check = async (): Promise<boolean> => {
+    for await (const segment of segmentsOf({ branch, from: branch.begin.instant, to })) {
+      const content = await branch.files.read(segment);
+      if (content instanceof BackupFault) return false;
+      const rows = content.rows.filter(matters).sort((a, b) => (a.key < b.key ? -1 : 1));
+      if (rows.some(({ key, value }) => value !== null && key !== prefixesKey)) return false;
+      for await (const pairs of cluster.lookUp([rows])) if (!pairs.every(agrees)) return false;
+    }
+    return true;
+  };
+  return (await unlessDamaged(check())) === true;
+}
+
+/** Whether the database has exactly the rows of the run's newest backup. */
+async function equalsBackup(cluster: RawCluster, catalog: Catalog, branch: Branch): Promise<boolean> {
+  const { value: base } = await catalog.bases(branch).next();
+  const compare = async (name: string): Promise<boolean> => {
+    const backup = await Backup.open(catalog.series.folder(name));
+    const { missing, different, extra } = await cluster.during({ isBackup: true }, (now) =>
+      reconcile(cluster, join(backup.rows(), now.rows(allKeys)), { now: now.at, repairs: [] }),
+    );
+    return missing + different + extra === 0;
+  };
+  return base !== undefined && (await unlessDamaged(compare(base.name))) === true;
+}
