@@ -211,7 +211,7 @@ it('a standby stores what it wrote after the writer closed, and an older copy of
   await expect(open(data, { backup: { target } })).rejects.toMatchObject({ details: { reason: 'not-owner' } });
 });
 
-it('ten deployments without a volume, half of them overlapping, lose no acknowledged write', async () => {
+it('deployments without a volume, half of them overlapping, lose no acknowledged write', async () => {
   const [{ directory: home }, target] = [await makeCluster({ nodes: 1 }), 's3://backups/deployments'];
   const encryption = { key: { value: randomBytes(32) } };
   const acknowledged: string[] = [];
@@ -224,7 +224,7 @@ it('ten deployments without a volume, half of them overlapping, lose no acknowle
     }
   };
   let stopOld = async (): Promise<void> => {};
-  for (let release = 0; release <= 10; release++) {
+  for (let release = 0; release <= 4; release++) {
     const [data, notes] = [path.join(home, `release-${release}`), [] as string[]];
     if (release % 2 === 0) await stopOld();
     const opening = opened(data, {

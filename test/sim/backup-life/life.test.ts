@@ -3,8 +3,10 @@ import { beforeAll, expect, it } from 'vitest';
 import { seedsFor } from '../../effort.ts';
 import { Life } from './life.ts';
 import { useVirtualTime } from './machine.ts';
+import { useNoSettings } from './process.ts';
 
 beforeAll(useVirtualTime);
+beforeAll(useNoSettings);
 
 const chosen = process.env.DTP_CLUSTER_LIVES?.split(',').flatMap((range) => {
   const [first, last = first] = range.split('-').map(Number);

@@ -5,9 +5,12 @@ import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
 import { backUp } from '../../../client/backup/run.ts';
 import { takeOver } from '../../../client/backup/stream/handover.ts';
 import { pickMoment } from '../../../client/backup/stream/pick.ts';
+import { parseHeartbeat } from '../../../client/backup/stream/runs.ts';
 import type { DtpError } from '../../../client/wire/errors.ts';
 import { entriesOf } from '../../unit/backup/scene.ts';
-import { Machine, newSite, type Site } from './machine.ts';
+import { Application } from './application.ts';
+import { newSite, type Site } from './machine.ts';
+import { correctClock, deployTogether, visit, type Stage } from './restore-steps.ts';
 import { includes, Truth, type State } from './truth.ts';
 
 const keepForMs = 45_000;
@@ -16,18 +19,6 @@ const lagSlackMs = 2_000;
 /** After a restart, versions are up to a second ahead of the clock. */
 const clockSlackMs = 1_100;
 const keys = [...'abcdefgh'];
-
-class Application extends Machine {
-  state: State | undefined;
-  holding: State['held'][number] | undefined;
-  isDrill = false;
-  /** It has been cut off from the store, so others may have taken it for dead. */
-  wasCutOff = false;
-  /** It was started as by `open`, which refuses writes when the series is lost. Its directory remembers that. */
-  isGuarded = false;
-  wasGuarded = false;
-  writes: { state: State; atMs: number; version: number }[] = [];
-}
 
 export class Life {
   readonly #site: Site;
@@ -67,7 +58,8 @@ export class Life {
       ...[this.#idle, this.#deploy, this.#deploy, this.#restart, this.#restart, this.#copy, this.#copy],
       ...[this.#stopOne, this.#restore, this.#drill, this.#handOver, this.#extraBackup],
       ...[this.#pause, this.#pause, this.#flush, this.#closeInHaste],
-      ...(clocks ? [this.#stepClock, this.#stepClock] : []),
+      ...[this.#deployTogether, this.#deployTogether, this.#visit],
+      ...(clocks ? [this.#stepClock, this.#stepClock, this.#correctClock, this.#correctClock] : []),
       ...(this.#faults.store ? [this.#outage, this.#outage] : []),
       ...(files ? [this.#loseFile, this.#loseFile] : []),
     ];
@@ -225,6 +217,30 @@ export class Life {
     assert.ok(isOpen || this.#faults.store || this.#hasLostFile, 'a deployment has failed without a fault');
     if (isOpen && !(newest instanceof BackupFault)) assert.ok(includes(fresh.state, newest), 'open has lost writes');
   }
+
+  /** What the steps in restore-steps.ts work with. */
+  get #stage(): Stage {
+    const owner = this.#owner;
+    return {
+      ...{ site: this.#site, truth: this.#truth, settings: this.#settings, owner, before: this.#newest },
+      ...{ hasLostFile: this.#hasLostFile, isStoreFaulty: this.#faults.store },
+      add: () => this.#add().boot(),
+      write: (machine) => this.#write(machine),
+      stop: (machine, isKilled) => this.#stop(machine, isKilled),
+      stopOthers: async () => {
+        for (const each of this.#up) if (each !== owner) await this.#stop(each);
+      },
+      resume: (machine) => this.#resume(machine),
+      attempt: (work) => this.#attempt(work),
+      started: (machine, starting) => this.#started(machine, starting),
+      expect: (found, wanted, what) => this.#expect(found, wanted, what),
+      isFlushed: (machine) => this.#isFlushed(machine, 60_000),
+    };
+  }
+
+  readonly #deployTogether = (): Promise<void> => deployTogether(this.#stage);
+  readonly #visit = (): Promise<void> => visit(this.#stage);
+  readonly #correctClock = (): Promise<void> => correctClock(this.#stage);
 
   async #restart(): Promise<void> {
     const { random } = this.#site.world;
@@ -385,9 +401,8 @@ export class Life {
     const paths = [...files.keys()].filter((path) => /\.blocks$|manifest|runs.*(\.changes|run)$/.test(path));
     const isNamed = (path: string): boolean => {
       const [run, end] = [path.split('/').slice(0, 4).join('/'), /-(\d{16})-/.exec(path)?.[1]];
-      return (
-        files.has(`${run}/heartbeat.json`) || paths.some((each) => each.startsWith(run) && each.includes(`/${end}-0`))
-      );
+      const { stored = 0 } = parseHeartbeat(files.get(`${run}/heartbeat.json`) ?? null) ?? {};
+      return stored >= Number(end) || paths.some((each) => each.startsWith(run) && each.includes(`/${end}-0`));
     };
     const candidates = paths.filter((each) => !each.endsWith('.changes') || isNamed(each));
     if (candidates.length === 0) return;

@@ -106,6 +106,6 @@ export class Process {
     const timing = this.#router.environment;
     const options = { signal: this.#ended.signal, unencrypted: true, timing, lockWriter, encryption: () => undefined };
     const remote = { bucket: this.#site.store.bucketFor(this.name, timing), prefix: 'shop/' };
-    return new Target('', remote, { ...options, ...(hasLock && { lockDirectory, dataDirectory: 'data' }) });
+    return new Target('', remote, { ...options, ...(hasLock && { lockDirectory, dataDirectory: 'simulated' }) });
   }
 }

@@ -13,12 +13,12 @@ beforeAll(useNoSettings);
 /** Format 2 costs as much for one key as for thousands. */
 const cheap = { format: 1 };
 
-async function production(prepare = async (_db) => {}) {
+async function production(prepare?) {
   const site = newSite(1);
   const { settle } = site;
   const boot = (name: string) => new Machine(site, name).boot();
   const owner = await boot('owner');
-  await settle(prepare(owner.db));
+  if (prepare) await settle(prepare(owner.db));
   await settle(owner.db.setMany(['a', 'b'].map((name) => [['k', name], 1])));
   await settle(owner.open(cheap));
   const start = (machine) => Process.start(site, machine);
@@ -202,6 +202,20 @@ it.each(['closes', 'is killed', 'sees a key expire'])('two machines take turns w
   expect(await seenBy(next)).toEqual([2, 1]);
 });
 
+it.each([false, true])('a visitor dies between a backup and its heartbeat (with a write: %s)', async (writes) => {
+  const { store, owner, boot, settle } = await production();
+  await owner.close();
+  const visitor = await boot('visitor');
+  await settle(visitor.open({ ...cheap, intervalMs: 60_000 }));
+  await settle(writes ? visitor.db.set('c', 1) : visitor.db.get('c'));
+  await settle(visitor.continuous.stream.backUp());
+  visitor.host.crash();
+  const { files } = store.disk;
+  for (const path of files.keys()) if (/\.owner\/|runs\/00000002.*(heartbeat|changes)/.test(path)) files.delete(path);
+  const opening = settle((await owner.boot()).open(cheap));
+  expect(await opening.catch(({ reason }) => reason)).toBe(writes ? 'not-owner' : undefined);
+});
+
 it('a visitor of a database with a ledger does not lock it out', async () => {
   const { world, owner, boot, settle } = await production((db) => db.ledger.add('k'));
   await world.runFor(5_000);
@@ -211,6 +225,20 @@ it('a visitor of a database with a ledger does not lock it out', async () => {
   await world.runFor(5_000);
   await visitor.close();
   await expect(settle((await owner.boot()).open())).resolves.toBeUndefined();
+});
+
+it('nor does a visitor that begins with a backup, because a file was lost after its restore', async () => {
+  const { world, store, owner, boot, settle } = await production();
+  await owner.close();
+  const visitor = await boot('visitor');
+  await settle(restoreFrom(visitor.raw, visitor.job.target, {}));
+  for (const path of store.disk.files.keys())
+    if (/^shop\/000001-.*\/\d[^/]*$/.test(path)) store.disk.files.delete(path);
+  await settle(visitor.open(cheap));
+  expect(visitor.continuous.stream.writer.run.start.parent).toBeNull();
+  await world.runFor(1_000);
+  await visitor.close();
+  await expect(settle((await owner.boot()).open(cheap))).resolves.toBeUndefined();
 });
 
 it.each([
@@ -224,6 +252,19 @@ it.each([
   await settle(write(fresh.db));
   await fresh.close();
   await expect(settle((await owner.boot()).open())).rejects.toMatchObject({ reason: 'not-owner' });
+});
+
+it('a restored database that died while it created the folder of its first run is still the owner', async () => {
+  const { store, owner, boot, settle } = await production();
+  await owner.close();
+  const fresh = await boot('fresh');
+  await settle(fresh.open(cheap));
+  fresh.host.crash();
+  const { files } = store.disk;
+  const start = [...files.keys()].findLast((path) => path.endsWith('start/run'));
+  for (const path of files.keys()) if (path === start || path.includes('.owner/')) files.delete(path);
+  files.set(start.replace(/run$/, '.temporary'), Buffer.alloc(0));
+  await expect(settle((await fresh.boot()).open(cheap))).resolves.toBeUndefined();
 });
 
 it('a listing that overtakes the first file of a run reports no gap', async () => {

@@ -27,6 +27,11 @@ export class Truth {
     this.#series = series;
   }
 
+  /** The same states, with the series read through another folder. */
+  of(series: Folder): Truth {
+    return Object.assign(new Truth(series), { states: this.states });
+  }
+
   next(parent: State, set: string[], deleted: string): State {
     const number = this.states.length;
     const rows = { ...parent.rows, ...Object.fromEntries(['state', ...set].map((key) => [key, number])) };
