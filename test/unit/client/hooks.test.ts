@@ -141,7 +141,7 @@ describe('a hook after the outcome', () => {
   });
 
   it('gets unknown only if the commit of this attempt was sent', async () => {
-    await simulate({ nodes: apiNodes }, async ({ db, sleep }) => {
+    await simulate({ nodes: 3 }, async ({ db, sleep }) => {
       const outcomes = [];
       const nested = db.transaction((tx) => {
         recordOutcomes(tx, outcomes);
