@@ -238,6 +238,7 @@ export function restore(router: Router, location: unknown, options: RestoreOptio
     const { picked, restored } = await jobOf(router, target, options).connect(target.signal, (raw) =>
       restoreFrom(raw, target, { at, run, access, drill, onProgress, onNote, onPicked }),
     );
+    if (picked.warning !== undefined && drill !== true) router.environment.warn?.(`db.restore: ${picked.warning}`);
     const { cluster, instant, time } = picked.manifest;
     return { backup: picked.folder.path, cluster, instant, time, ...restored };
   });

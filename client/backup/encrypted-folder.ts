@@ -78,6 +78,10 @@ export class EncryptedFolder implements Folder {
     return new EncryptedFolder(this.#inner.folder(path), this.#context);
   }
 
+  listed(groups: readonly (readonly string[])[]): EncryptedFolder {
+    return new EncryptedFolder(this.#inner.listed?.(groups) ?? this.#inner, this.#context);
+  }
+
   pathTo(other: Folder): string {
     return this.#inner.pathTo(other);
   }

@@ -14,6 +14,8 @@ export interface Folder {
   /** The target of a symbolic link, or null if this is not a link. */
   target(): Promise<Folder | null>;
   names(): Promise<string[]>;
+  /** The same folder for reading, in which each group of subfolders is listed only once. They must be complete. */
+  listed?(groups: readonly (readonly string[])[]): Folder;
   /** Those of the subfolders that hold a file. Only on S3, where a versioned bucket may go on listing emptied ones. */
   occupied?(names: readonly string[]): Promise<string[]>;
   /** The sizes of the files, NaN if unknown. Only on S3. */

@@ -212,6 +212,8 @@ function restore(job: Job, asDrill: boolean): Promise<void> {
       const { dataDirectory } = target.options;
       const { keys } = await restoreCluster(cluster, picked, { onProgress, onNote, dataDirectory, drill: isDrill });
       onNote(`Restored ${keys} keys as of ${picked.manifest.time} from ${target.path}.`);
+      // The source of a drill is usually running.
+      if (picked.warning !== undefined && !isDrill) cluster.calls.router.environment.warn?.(`open: ${picked.warning}`);
     });
   });
 }

@@ -81,6 +81,7 @@ export async function restoreCluster(
     recordOrigin(cluster, backup, { ...options, ...contents, loaded });
   const restored = await restoreRows(cluster, backup, { ...options, hasLedger: contents.hasLedger, onLoaded });
   await finishRestore(cluster, backup);
+  if (backup.warning !== undefined) options.onNote?.(backup.warning);
   // Done last, because it may close this session.
   if (access !== null) await cluster.writeAccess(access);
   return restored;

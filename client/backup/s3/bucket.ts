@@ -30,7 +30,7 @@ interface Response extends HttpResponse {
 interface Xml {
   readonly Error?: { Code?: string; Message?: string; Region?: string };
   readonly ListBucketResult?: {
-    Contents?: { Key: string; LastModified: string; Size?: string }[];
+    Contents?: { Key: string; LastModified: string; Size?: string; ETag?: string }[];
     CommonPrefixes?: { Prefix: string }[];
     IsTruncated?: string;
     NextContinuationToken?: string;
@@ -43,6 +43,7 @@ export interface Listed {
   readonly modifiedMs: number;
   /** NaN for a folder, and if the store does not report it. */
   readonly bytes: number;
+  readonly tag?: string | undefined;
 }
 
 const parser = new XMLParser({
@@ -94,13 +95,15 @@ export class Bucket {
     return Date.now() + this.#skewMs;
   }
 
-  async list(prefix: string, signal: AbortSignal, { isRecursive = false } = {}): Promise<Listed[]> {
+  /** With `after`, the store may leave out the names up to that one. */
+  async list(prefix: string, signal: AbortSignal, { isRecursive = false, after = '' } = {}): Promise<Listed[]> {
     const listed: Listed[] = [];
     const query: Record<string, string> = { 'list-type': '2', prefix, ...(!isRecursive && { delimiter: '/' }) };
+    if (after !== '') query['start-after'] = prefix + after;
     for (;;) {
       const page = (await this.send('GET', '', { query, signal })).xml?.ListBucketResult ?? {};
-      for (const { Key, LastModified, Size } of page.Contents ?? [])
-        listed.push({ name: Key.slice(prefix.length), modifiedMs: Date.parse(LastModified), bytes: Number(Size) });
+      for (const { Key, LastModified, Size, ETag: tag } of page.Contents ?? [])
+        listed.push({ name: Key.slice(prefix.length), modifiedMs: Date.parse(LastModified), bytes: Number(Size), tag });
       for (const { Prefix } of page.CommonPrefixes ?? [])
         listed.push({ name: Prefix.slice(prefix.length), modifiedMs: 0, bytes: NaN });
       // Consoles create an empty object with the name of the folder.
@@ -109,6 +112,7 @@ export class Bucket {
       if (!token || token === query['continuation-token'])
         throw new TargetFault('input', `${this.url} can't be listed completely: the store lacks ListObjectsV2.`);
       query['continuation-token'] = token;
+      delete query['start-after'];
     }
   }
 

@@ -9,6 +9,7 @@ import { prefixOf } from './address.ts';
 import type { Bucket, Request } from './bucket.ts';
 import { cacheFolderOf } from './cache-folder.ts';
 import type { DownloadCache } from './download-cache.ts';
+import { Listing } from './listing.ts';
 
 interface Context extends Pick<Request, 'signal' | 'fence'> {
   readonly bucket: Bucket;
@@ -16,6 +17,7 @@ interface Context extends Pick<Request, 'signal' | 'fence'> {
   /** Whether each folder has a file. Set only while a lock keeps others from adding and removing backups. */
   readonly occupancy?: Map<string, boolean>;
   readonly downloads?: DownloadCache;
+  readonly listings?: readonly Listing[];
 }
 
 const deniesAbsentKeys = new WeakSet<Bucket>();
@@ -44,8 +46,24 @@ export class S3Folder implements Folder {
     return Promise.resolve(null);
   }
 
+  listed(groups: readonly (readonly string[])[]): Folder {
+    const { bucket, signal } = this.#context;
+    const listingOf = (paths: readonly string[]): Listing =>
+      new Listing(
+        bucket,
+        signal,
+        paths.map((path) => prefixOf(this.#prefix, path)),
+      );
+    return new S3Folder({ ...this.#context, listings: groups.map(listingOf) }, this.#prefix);
+  }
+
+  get #listing(): Listing | undefined {
+    return this.#context.listings?.find((listing) => listing.covers(this.#prefix));
+  }
+
   async names(): Promise<string[]> {
     const { bucket, signal } = this.#context;
+    if (this.#listing !== undefined) return this.#listing.names(this.#prefix);
     return [...new Set((await bucket.list(this.#prefix, signal)).map(({ name }) => name.replace(/\/$/, '')))];
   }
 
@@ -77,6 +95,8 @@ export class S3Folder implements Folder {
 
   read(name: string, part?: ByteRange): Promise<Buffer | null> {
     const { downloads } = this.#context;
+    if (this.#listing !== undefined && part === undefined && !isRowFile(name))
+      return this.#listing.read(this.#prefix + name, () => this.#download(name, part));
     if (downloads === undefined || !isRowFile(name)) return this.#download(name, part);
     return downloads.read(`${this.#prefix}${name} ${part?.offset} ${part?.length}`, () => this.#download(name, part));
   }

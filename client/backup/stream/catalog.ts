@@ -67,8 +67,13 @@ export interface Tail {
   readonly isFinal: boolean;
 }
 
+/** More than the bases that a backup has by default. */
+const listedBackups = 32;
+
 export class Catalog {
   readonly series: Folder;
+  /** The series, with one listing for its last backups and one for the runs that have begun and ended since. */
+  readonly listed: Folder;
   /** Both oldest first. */
   readonly backups: readonly string[];
   readonly runs: readonly string[];
@@ -86,6 +91,10 @@ export class Catalog {
     this.backups = backups;
     this.runs = runs;
     this.#places = new Map(runs.map((run, place) => [run, place]));
+    // A run with a backup may have any number of older files, and the newest run may still grow.
+    const links = runs.slice(0, -1).filter((run) => backupsBefore(run) >= parseInt(backups.at(-1) ?? '0'));
+    const paths = links.map((run) => series.pathTo(runsIn(series).folder(run)));
+    this.listed = series.listed?.([backups.slice(-listedBackups), paths]) ?? series;
   }
 
   /** A versioned bucket may still list the runs of a series that was deleted. */
@@ -102,7 +111,7 @@ export class Catalog {
   /** Null if its manifest is missing or damaged. */
   backup(name: string): Promise<Base | null> {
     return this.#once(`backup ${name}`, async () => {
-      const manifest = await unlessDamaged(readManifest(this.series.folder(name)));
+      const manifest = await unlessDamaged(readManifest(this.listed.folder(name)));
       return manifest && { ...manifest, name };
     });
   }
@@ -201,8 +210,8 @@ export class Catalog {
   }
 
   async #run(id: string): Promise<Branch | null> {
-    const start = await readStart(this.series, id);
-    const files = new StreamFiles(runsIn(this.series).folder(id), id);
+    const start = await readStart(this.listed, id);
+    const files = new StreamFiles(runsIn(this.listed).folder(id), id);
     const run = {
       id,
       isRun: true,

@@ -24,8 +24,8 @@ export interface PickOptions {
   readonly onNote?: ((note: string) => void) | undefined;
 }
 
-/** `cut` is its place in the series. `contents` is set if it has been verified. */
-export type Picked = Backup & { cut?: Cut; contents?: Contents };
+/** `cut` is its place in the series. `contents` is set if it has been verified, and `warning` if it may lack writes. */
+export type Picked = Backup & { cut?: Cut; contents?: Contents; warning?: string | undefined };
 
 const pollMs = 1_000;
 
@@ -68,7 +68,7 @@ async function build(catalog: Catalog, { cut, point }: Located, options: PickOpt
       await checked(backup, options);
       if (first !== undefined)
         options.onNote?.(`The restore starts from the earlier backup ${base.name}, because ${first.message}`);
-      return Object.assign(backup, { cut });
+      return Object.assign(backup, { cut, warning: await warningOf(catalog, { cut, point }) });
     } catch (error) {
       if (!isDamage(error)) throw error;
       first ??= error;
@@ -77,6 +77,17 @@ async function build(catalog: Catalog, { cut, point }: Located, options: PickOpt
     }
   }
   return first ?? damaged(`no intact backup leads to run ${parseInt(cut.branch)} of ${catalog.series.path}`);
+}
+
+/** The last moment of a run is the last state of its database only if the writer has said so. */
+async function warningOf(catalog: Catalog, { cut, point }: Located): Promise<string | undefined> {
+  const branch = await catalog.branch(cut.branch);
+  const tail = branch?.isRun === true ? await catalog.tail(branch) : null;
+  if (tail?.isFinal !== false || point.instant < tail.end.instant) return undefined;
+  return (
+    `The backup in ${catalog.series.path} did not end cleanly: its writer on ${branch?.start?.host ?? 'another machine'} ` +
+    `was killed, could not store its last changes, or is still running. Writes after ${point.time} may be missing.`
+  );
 }
 
 /** Only the writer knows whether anything has changed since its last file. */

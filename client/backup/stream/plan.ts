@@ -48,8 +48,8 @@ export const missingAfter = (path: string, version: Version): BackupFault =>
   damaged(`the file with the changes after version ${version} is missing in ${path}`);
 
 /** Whether the backup and its bases have all their files. Only listings and manifests are read. */
-export async function isComplete({ series }: Catalog, name: string): Promise<boolean> {
-  const backup = await unlessDamaged(Backup.open(series.folder(name)));
+export async function isComplete({ listed }: Catalog, name: string): Promise<boolean> {
+  const backup = await unlessDamaged(Backup.open(listed.folder(name)));
   for (const { folder, manifest } of backup?.chain ?? [])
     if ((await folder.names()).filter((each) => /^\d/.test(each)).length < manifest.written.files) return false;
   return backup !== null;

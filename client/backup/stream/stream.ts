@@ -200,7 +200,9 @@ export class Stream {
     return this.#repeat(
       0,
       async () => {
-        const wanted = await awaitFlush(this.#cluster, served);
+        // The loop that copies the changes reports it if the database is down.
+        const wanted = await awaitFlush(this.#cluster, served).catch(() => undefined);
+        if (wanted === undefined) return this.#job.target.sleep(flushRetryMs);
         if (wanted === null) return this.#job.target.sleep(retryMs);
         if (wanted <= served) return;
         await this.writer.catchUp().catch(endIfGone);

@@ -75,6 +75,34 @@ it('an upload that arrives after close has given up does not lock the next machi
   expect(await values()).toEqual([1, 3]);
 });
 
+it.each(['closed', 'killed'])('the next machine warns if the last one was not closed: %s', async (how) => {
+  const { owner, boot, settle } = await production();
+  if (how === 'closed') await owner.close();
+  else owner.host.crash();
+  const fresh = await boot('fresh');
+  await settle(fresh.open());
+  expect(/warning: .*did not end cleanly/.test(fresh.messages.join())).toBe(how === 'killed');
+});
+
+it('earlier starts and backups cost close no request, and open one for each start since the last backup', async () => {
+  const { store, owner, settle } = await production({ keep: 99 });
+  const counts = { open: [], close: [] };
+  const count = async (what: string, work: () => Promise<unknown>): Promise<void> => {
+    const before = store.requests.length;
+    await work();
+    counts[what].push(store.requests.length - before);
+  };
+  for (let start = 0; start < 10; start++) {
+    if (start < 4) await settle(owner.continuous.stream.backUp());
+    await settle(owner.db.add('a', 1));
+    await count('close', () => owner.close());
+    await owner.boot();
+    await count('open', () => settle(owner.open({ keep: 99 })));
+  }
+  expect(Math.max(...counts.close.slice(6))).toBeLessThanOrEqual(counts.close[5]);
+  expect(counts.open[9] - counts.open[6]).toBeLessThanOrEqual(3);
+});
+
 it('flushBackup does not wait for the interval, and concurrent calls share their uploads', async () => {
   const { world, store, owner, settle, values } = await production({ intervalMs: 600_000 });
   await world.runFor(2_000);

@@ -200,11 +200,11 @@ export class Life {
     await this.#site.world.runFor(this.#site.world.random.pick([12_000, 25_000]));
   }
 
-  async #deploy(): Promise<void> {
+  async #deploy(closedOwner?: Application): Promise<void> {
     const { world } = this.#site;
-    const [fresh, owner] = [await this.#add().boot(), this.#owner];
+    const [fresh, owner] = [await this.#add().boot(), this.#owner ?? closedOwner];
     for (const each of this.#up) if (each !== owner) await this.#stop(each);
-    if (owner && world.random.chance(0.5)) await this.#stop(owner);
+    if (owner?.isUp && world.random.chance(0.5)) await this.#stop(owner);
     fresh.isGuarded = true;
     const opening = this.#attempt(fresh.open(this.#settings));
     if (owner?.isUp) {
@@ -214,6 +214,10 @@ export class Life {
     }
     const newest = await this.#truth.restore();
     const isOpen = await this.#started(fresh, opening);
+    const hasWarned = fresh.messages.some((line) => line.includes('did not end cleanly'));
+    const isRestored = fresh.messages.some((line) => line.includes(': Restored '));
+    if (isOpen && isRestored && owner && !owner.wasCutOff)
+      assert.ok(hasWarned || includes(fresh.state, owner.state), 'open lacks writes, and has not warned');
     assert.ok(isOpen || this.#faults.store || this.#hasLostFile, 'a deployment has failed without a fault');
     if (isOpen && !(newest instanceof BackupFault)) assert.ok(includes(fresh.state, newest), 'open has lost writes');
   }
@@ -301,6 +305,7 @@ export class Life {
     const machine = world.random.pick(others);
     for (const each of this.#up) await this.#stop(each, false);
     await machine.boot();
+    [machine.wasGuarded, machine.isGuarded] = [machine.wasGuarded || machine.isGuarded, false];
     const isOwner = await settle(this.#attempt(takeOver(machine.job)));
     this.#note(`${machine.name} takes over`);
     this.#newest = this.#truth.states[0];
@@ -371,7 +376,7 @@ export class Life {
     const isStored = await owner.close();
     store.delayMs = this.#usualDelayMs;
     if (isStored) await this.#expect(await this.#truth.restore(), owner.state, 'a close that resolved has lost writes');
-    await this.#deploy();
+    await this.#deploy(owner);
   }
 
   async #extraBackup(): Promise<void> {

@@ -34,7 +34,7 @@ it('two handles share one restore, which brings the settings back, and a drill s
 });
 
 it('close rejects if the last changes cannot be stored', async () => {
-  const db = await open(':memory:', { backup: { target: at('broken/series'), onError() {} } });
+  const db = await open(':memory:', { backup: { target: at('broken/series'), closeTimeoutMs: 200, onError() {} } });
   fs.renameSync(at('broken'), at('moved'));
   fs.writeFileSync(at('broken'), '');
   await db.set('a', 1);
@@ -55,6 +55,17 @@ it('a wrong key leaves no directory behind, and two handles then share one drill
   for (const db of await Promise.all(drills)) expect(await db.get('a')).toBe(1);
   expect(backup.onNote.mock.calls.filter(([note]) => note.startsWith('Restored'))).toHaveLength(1);
   expect(fs.readdirSync(at('staging'))).toEqual(['n1']);
+});
+
+it('flushBackup works in a handle without the option, and a restore of a running source warns', async () => {
+  const [target, onNote] = [at('flushed-series'), vi.fn()];
+  await opened(at('flushed'), { backup: { target, intervalMs: 600_000 } });
+  const [worker, copy] = [await opened(at('flushed')), await opened()];
+  await worker.set('paid', 1);
+  await worker.flushBackup();
+  await copy.restore(target, { onNote, drill: true });
+  expect([await copy.get('paid'), onNote.mock.calls.join()]).toEqual([1, expect.stringContaining('not end cleanly')]);
+  await expect(worker.flushBackup({ timeout: 1 } as never)).rejects.toMatchObject({ code: 'invalid-argument' });
 });
 
 it('a database stays closed after a failed restore, unless there is no backup', async () => {

@@ -246,6 +246,24 @@ it('has the users of each moment, or says that it may not read them', () =>
     { roles: { backup: { read: [[]], operate: true } }, users: { job: ['backup'] } },
   ));
 
+it('flushBackup needs no right, also on several nodes', () =>
+  inCluster(
+    async ({ raw, cluster, now }) => {
+      const { series, valuesAt } = store();
+      const { stop } = await startStream(raw, series, { intervalMs: 600_000 });
+      const db = await cluster.connect({ user: 'shop' });
+      const beganMs = now();
+      for (const value of [1, 2, 3]) {
+        await db.set(['paid', 0], value);
+        await db.flushBackup();
+        expect(await valuesAt()).toEqual([value]);
+      }
+      expect(now() - beganMs).toBeLessThan(2_000);
+      await stop();
+    },
+    { nodes: 3, roles: { pay: { read: [['paid']], write: [['paid']] } }, users: { shop: ['pay'] } },
+  ));
+
 it('resumes an interrupted restore, and accepts only the newest moment as the successor', async () => {
   const { series } = store();
   const earlier = await inCluster(async ({ db, raw }) => {
