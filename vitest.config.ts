@@ -2,6 +2,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { unbundledFile } from './.ci/entries.mjs';
 import { readParts, readSlowFiles } from './.ci/parts.mjs';
 
@@ -81,8 +82,20 @@ const long = (chosen ?? []).map((name, groupOrder) => ({
   },
 }));
 
+/** Vitest starts with the largest files. Those of test/sim are small but run longest, and at the end they would leave cores idle. */
+class SimulationsFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const sorted = await super.sort(files);
+    const projects = [...new Set(sorted.map(({ project }) => project))];
+    const rank = ({ project, moduleId }: TestSpecification): number =>
+      2 * projects.indexOf(project) + (moduleId.includes('/test/sim/') ? 0 : 1);
+    return sorted.sort((a, b) => rank(a) - rank(b));
+  }
+}
+
 export default defineConfig({
   test: {
+    sequence: { sequencer: SimulationsFirst },
     // The integration tests also wait for servers and timers, so one more worker keeps the cores busy.
     maxWorkers: os.availableParallelism() + (suite === 'integration' ? 1 : 0),
     projects: suite === 'long' ? long : suite === 'integration' ? integration : quickOrSlow,

@@ -4,12 +4,11 @@ import { expect, it } from 'vitest';
 import { runDtp, untilWhole, useClusters, type TestCluster } from '../cluster/harness.ts';
 import { putFiles, readArchive } from './archive.ts';
 import { expectContent, expectLogins, open } from './stage.ts';
+import { testedReleases } from './tested-releases.ts';
 
 const makeCluster = useClusters();
-const archives = ['16a9803', 'cc3bc00c', '767f5eee', '5a6693cc'].map((release) => [
-  release,
-  readArchive(path.join(import.meta.dirname, release, 'backups.data')),
-]);
+const releases = ['16a9803', 'cc3bc00c', '767f5eee', '5a6693cc'];
+const withArchive = (release) => [release, readArchive(path.join(import.meta.dirname, release, 'backups.data'))];
 
 async function emptyCluster(archive): Promise<TestCluster> {
   const cluster = await makeCluster({ nodes: 1, config: { partitions: 8 } });
@@ -19,19 +18,22 @@ async function emptyCluster(archive): Promise<TestCluster> {
   return cluster;
 }
 
-it.each(archives)('an incremental backup of %s is verified, and restored with its users', async (_release, archive) => {
-  const cluster = await emptyCluster(archive);
-  expect(await cluster.dtp('backup', '--verify', 'incremental')).toMatchObject({ code: 0 });
-  const rescue = (await cluster.dtp('user', 'rescue', '--node', 'n1')).stdout.trim();
-  const { token } = await (await open(cluster.urls, { token: rescue })).access.addUser('own', { roles: ['admin'] });
-  const words = ['restore-cluster', 'incremental', '--access'];
-  expect(await runDtp(words, cluster.directory, undefined, { DTP_TOKEN: token })).toMatchObject({ code: 0 });
-  await expectContent(await open(cluster.urls), archive, { hasVersions: false });
-  expect(archive.logins).toHaveLength(2);
-  await expectLogins(cluster.urls, archive);
-});
+it.each(releases.map(withArchive))(
+  'an incremental backup of %s is verified, and restored with its users',
+  async (_release, archive) => {
+    const cluster = await emptyCluster(archive);
+    expect(await cluster.dtp('backup', '--verify', 'incremental')).toMatchObject({ code: 0 });
+    const rescue = (await cluster.dtp('user', 'rescue', '--node', 'n1')).stdout.trim();
+    const { token } = await (await open(cluster.urls, { token: rescue })).access.addUser('own', { roles: ['admin'] });
+    const words = ['restore-cluster', 'incremental', '--access'];
+    expect(await runDtp(words, cluster.directory, undefined, { DTP_TOKEN: token })).toMatchObject({ code: 0 });
+    await expectContent(await open(cluster.urls), archive, { hasVersions: false });
+    expect(archive.logins).toHaveLength(2);
+    await expectLogins(cluster.urls, archive);
+  },
+);
 
-it.each(archives)(
+it.each(testedReleases(...releases).map(withArchive))(
   'a backup series and both kinds of export of %s give the same keys and values',
   async (_release, archive) => {
     const cluster = await emptyCluster(archive);

@@ -50,7 +50,7 @@ export class Group {
 
   /** Resolves to whether all living processes have opened the database. Only a refusal or an outage may prevent that. */
   async opened(): Promise<boolean> {
-    await this.#site.settle(Promise.all(this.alive.map((each) => this.#openings.get(each))));
+    await this.#site.settle(Promise.all(this.alive.map((each) => this.#openings.get(each) as Promise<void>)));
     const failures = this.alive.map(({ outcome }) => outcome).filter((outcome) => outcome !== 'open');
     for (const error of failures) {
       assert.ok(error instanceof BackupFault || error instanceof TargetFault, error);
