@@ -39,7 +39,7 @@ export interface SnapshotHost {
   readonly owner: object;
   warn(message: string): void;
   /** For a server whose writes and locking reads ignore the snapshot: the query as such a read, if it can be one. */
-  asCurrentRead?(text: string, traits: Traits): string | undefined;
+  asCurrentRead?(text: string): string | undefined;
 }
 
 export class FreshReads {
@@ -76,7 +76,7 @@ export class FreshReads {
       effect.tables === null ? effect !== traits : effect.tables.length > 0 && pattern.test(effect.words),
     );
     if (reads.length === 0) return text;
-    const current = reads.some(({ isInCode }) => isInCode) ? undefined : host.asCurrentRead?.(text, traits);
+    const current = reads.some(({ isInCode }) => isInCode) ? undefined : host.asCurrentRead?.(text);
     if (current !== undefined) return current;
     const isCurrent = await host.isSnapshotCurrent();
     if (isCurrent === true) {

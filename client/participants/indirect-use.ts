@@ -13,6 +13,8 @@ export type Definition = readonly [name: string, type: 'view' | 'code' | 'trigge
 export interface Effect extends Traits {
   /** A locking clause of the statement does not reach it. */
   readonly isInCode?: boolean;
+  /** The definition, unless it is the statement itself. */
+  readonly sql?: string | null;
 }
 
 /** With those of functions and schemas. */
@@ -78,6 +80,6 @@ function effectOf([, type, sql]: Definition, cause: Effect): Effect | undefined 
   if (!runs && cause.kind !== 'write') return undefined;
   const { kind, tables, words } = traitsOf(sql ?? '');
   const isDynamic = sql === null || /\bexecute\b/.test(words);
-  const own = { words, tables: isDynamic ? null : (tables ?? []) };
+  const own = { sql, words, tables: isDynamic ? null : (tables ?? []) };
   return type === 'view' ? { ...cause, ...own } : { kind, ...own, isInCode: true };
 }

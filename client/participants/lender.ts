@@ -39,3 +39,14 @@ export function nest<T>(sql: object, work: (nested: OrmNested) => Promise<T>, pa
     return result;
   }, parent);
 }
+
+/** Inheritance would not reach the private fields of the target. */
+export function overriding<T extends object>(target: T, own: Partial<T>): T {
+  return new Proxy(target, {
+    get(_, name) {
+      if (Object.hasOwn(own, name)) return own[name as keyof T];
+      const value: unknown = Reflect.get(target, name);
+      return typeof value === 'function' ? value.bind(target) : value;
+    },
+  });
+}

@@ -2,8 +2,8 @@
 import type { PoolConnection } from 'mysql2/promise';
 import type { Definition } from './indirect-use.ts';
 import { selectDefinitions, takesSnapshot, withoutComments, withLocks } from './mysql-reads.ts';
-import type { SavepointHost, Scope } from './savepoints.ts';
-import { traitsOf, type Traits } from './statement-traits.ts';
+import type { SavepointHost, Scope, Statement } from './savepoints.ts';
+import { traitsOf } from './statement-traits.ts';
 
 export interface MysqlBranch {
   /** The participant's option. */
@@ -28,16 +28,10 @@ export async function rowsIn<Row = string[]>(connection: PoolConnection, sql: st
   return rows as Row[];
 }
 
-/** What the branches of a participant have learned. */
-interface History {
-  /** Reading the counter costs a round trip, so branches do it only after one of them has needed it. */
-  needsCounter: boolean;
-  /** The queries that an update of their table has followed. Two transactions that both upgrade a shared lock deadlock. */
-  readonly upgraded: Set<string>;
-}
-
-const upgradedMax = 1_000;
-const histories = new WeakMap<object, History>();
+/** A statement that does nothing else. */
+const loneRelease = /^(?:select|do)\s+release_lock\s*\((?:[^()]|\([^()]*\))*\)(?:\s+(?:as\s+)?\w+)?[\s;]*$/;
+/** Reading the counter costs a round trip, so the branches of a participant do it only after one of them has needed it. */
+const needsCounter = new WeakSet<object>();
 
 export class MysqlScopes implements SavepointHost<unknown[]> {
   readonly owner: object;
@@ -47,9 +41,6 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
   readonly takesSnapshot = takesSnapshot;
   readonly #connection: PoolConnection;
   readonly #branch: MysqlBranch;
-  readonly #history: History;
-  /** The table of each query that has got a shared lock in this branch. */
-  readonly #shared = new Map<string, string>();
   #isolation: string | undefined;
   #hasWork = false;
   #hasSnapshot = false;
@@ -61,32 +52,25 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     this.hasOwnIsolation = branch.isolation !== undefined;
     this.#connection = connection;
     this.#branch = branch;
-    this.#history = histories.get(branch.owner) ?? { needsCounter: false, upgraded: new Set() };
-    histories.set(branch.owner, this.#history);
     this.#isolation = branch.isolation;
   }
 
-  async before(text: string): Promise<string> {
+  async before({ text }: Statement<unknown>): Promise<string> {
     this.#hasWork = true;
-    if (this.#shared.size > 0) this.#noteUpgrades(traitsOf(text));
     if (this.#hasSnapshot || !takesSnapshot(text)) return text;
     this.#hasSnapshot = true;
-    if (this.#history.needsCounter) this.#counterAtSnapshot = await this.#readCounter();
+    if (needsCounter.has(this.owner)) this.#counterAtSnapshot = await this.#readCounter();
     return text;
   }
 
-  asCurrentRead(text: string, { tables, words }: Traits): string | undefined {
-    const query = words.replaceAll(/\b\d+/g, '');
-    if (this.#history.upgraded.has(query)) return withLocks(text, 'FOR UPDATE');
-    // The user may lack the right to lock the other tables of a join exclusively.
-    if (tables?.length === 1) this.#shared.set(query, tables.join());
+  asCurrentRead(text: string): string | undefined {
     return withLocks(text, 'LOCK IN SHARE MODE');
   }
 
   async isSnapshotCurrent(): Promise<boolean | undefined> {
     const counter = await this.#readCounter();
     if (counter === undefined) return undefined;
-    this.#history.needsCounter = true;
+    needsCounter.add(this.owner);
     return counter === this.#counterAtSnapshot;
   }
 
@@ -106,15 +90,17 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     return rowsIn(this.#connection, selectDefinitions(this.#connection.escape(names), purpose === 'overlap'));
   }
 
-  /** A session can hold a named lock several times. */
-  async keepLock(text: string, values: unknown): Promise<void> {
+  /** A session can hold a named lock several times, but cannot list its locks. */
+  async keepLocks(text: string, values: unknown): Promise<boolean> {
+    if (!loneRelease.test(traitsOf(text).words)) return false;
     const connection = this.#connection;
     const [, name] =
       /\brelease_lock\s*\((.*)\)/is.exec(withoutComments(connection.format(text, values as never))) ?? [];
     const [[value, isOwn] = []] = await rowsIn(connection, `SELECT ${name}, IS_USED_LOCK(${name}) = CONNECTION_ID()`);
-    if (isOwn !== '1') return;
+    if (isOwn !== '1') return true;
     await connection.query(`DO GET_LOCK(${connection.escape(value)}, 0)`);
     this.#branch.atRelease(`RELEASE_LOCK(${connection.escape(value)})`);
+    return true;
   }
 
   async open(savepoint: string): Promise<Scope> {
@@ -135,12 +121,6 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
       { fieldCount: 0, affectedRows: 0, insertId: 0, info: '', serverStatus: 3, warningStatus: 0, changedRows: 0 },
       undefined,
     ];
-  }
-
-  #noteUpgrades({ kind, tables }: Traits): void {
-    const { upgraded } = this.#history;
-    for (const [query, table] of kind === 'write' ? this.#shared : [])
-      if (tables?.[0] === table && upgraded.size < upgradedMax) upgraded.add(query);
   }
 
   /** It rises whenever a transaction starts to write or commits. Only MariaDB shows it. */

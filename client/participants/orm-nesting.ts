@@ -2,7 +2,7 @@
  * The transactions that an ORM nests in its own. The ORM sends the savepoints, and any statement belongs to the latest of them, as in
  * the ORM's own transaction. This module adds two things: overlapping transactions take turns, and local settings end with theirs.
  *
- * A transaction that starts inside the callback of another must not wait for it. TypeORM passes the same object to every callback, so
+ * A transaction that starts inside the callback of another must not wait for it. The callback may start it on the outer object, so
  * only the async context tells the two cases apart. Tracking it slows every promise in the process, so it is on only while needed.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -27,6 +27,10 @@ export interface Level {
   readonly isOvertaking: boolean;
   /** A rollback would undo the work of another transaction. */
   isMixed: boolean;
+  /** Its statements so far. */
+  readonly texts: Set<string>;
+  /** Another transaction has used its rows meanwhile, so a further statement could lose an update. */
+  isDisturbed: boolean;
 }
 
 const none: ReadonlySet<Level> = new Set();
@@ -78,7 +82,8 @@ export class OrmNesting {
 
   open(ancestors: ReadonlySet<Level>, settings: LocalSettings | undefined, isBesideOthers: boolean): Level {
     const isOvertaking = this.overtake(ancestors) || isBesideOthers;
-    const level = { ancestors, settings, isOvertaking, hasCallback: true, isOvertaken: false, isMixed: false };
+    const state = { hasCallback: true, isOvertaken: false, isMixed: false, isDisturbed: false };
+    const level = { ancestors, settings, isOvertaking, texts: new Set<string>(), ...state };
     this.#open.push(level);
     return level;
   }
@@ -93,6 +98,23 @@ export class OrmNesting {
   note(enclosing: ReadonlySet<Level>): boolean {
     for (const other of this.#othersOf(enclosing)) other.isMixed ||= other.isOvertaking;
     return (this.#open.findLast((level) => enclosing.has(level)) ?? this.innermost)?.isMixed === true;
+  }
+
+  /**
+   * Resolves to whether the statement leaves a result that taking turns could have given too. `isInOther`: it belongs to a transaction
+   * that is not an ORM's.
+   */
+  async keepsOrder(
+    enclosing: ReadonlySet<Level>,
+    text: string,
+    isInOther: boolean,
+    conflictsWith: (earlier: readonly string[]) => Promise<boolean>,
+  ): Promise<boolean> {
+    const own = this.#open.filter((level) => enclosing.has(level));
+    for (const { texts } of own) texts.add(text);
+    for (const other of own.length > 0 || isInOther ? this.#othersOf(enclosing) : [])
+      if (other.isOvertaken || other.isOvertaking) other.isDisturbed ||= await conflictsWith([...other.texts]);
+    return !own.some(({ isDisturbed }) => isDisturbed);
   }
 
   #othersOf(enclosing: ReadonlySet<Level>): Level[] {

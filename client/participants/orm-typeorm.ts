@@ -1,5 +1,5 @@
 /** TypeORM on a joined connection. */
-import { lenderOf, nest } from './lender.ts';
+import { lenderOf, nest, overriding, type OrmNested } from './lender.ts';
 import {
   converterFor,
   expected,
@@ -9,8 +9,10 @@ import {
   type OrmPool,
 } from './orm-connection.ts';
 
+type Nest = (...parameters: unknown[]) => Promise<unknown>;
+
 interface Runner {
-  readonly manager: { transaction(...parameters: unknown[]): Promise<unknown> };
+  readonly manager: { transaction: Nest };
   readonly broadcaster: { broadcast(event: string, ...parameters: unknown[]): Promise<void> };
   isTransactionActive: boolean;
   transactionDepth: number;
@@ -59,10 +61,20 @@ export async function typeormOn<Manager>(
     set: (depth: number) => void typeormDepths.set(sql, depth),
   });
   runner.isTransactionActive = true;
-  const transaction = runner.manager.transaction.bind(runner.manager);
-  runner.manager.transaction = (...parameters) => nest(joined, () => transaction(...parameters));
+  runner.manager.transaction = takingTurns(joined, runner.manager.transaction.bind(runner.manager));
   if (parts.subscribers.length > 0) await announce(runner, sql, parts);
   return runner.manager as Manager;
+}
+
+/** The callback's manager knows its transaction, because a task queue or an event can lose the async context. */
+function takingTurns(sql: JoinedSql, transaction: Nest, parent?: OrmNested): Nest {
+  const within = (nested: OrmNested, parameter: unknown): unknown =>
+    typeof parameter === 'function'
+      ? (manager: Runner['manager']): unknown =>
+          parameter(overriding(manager, { transaction: takingTurns(sql, transaction, nested) }))
+      : parameter;
+  return (...parameters) =>
+    nest(sql, (nested) => transaction(...parameters.map((parameter) => within(nested, parameter))), parent);
 }
 
 /** Tells the subscribers of the branch as of a transaction of this runner. */

@@ -1,6 +1,7 @@
 /** Ends the local settings of a nested transaction in PostgreSQL, which the release of a savepoint would keep. */
 import type pg from 'pg';
 import type { LocalSettings } from './orm-nesting.ts';
+import type { ComputedSettings } from './postgres-computed-settings.ts';
 import { settingsOfCode, settingsOfStatement } from './postgres-settings.ts';
 import { takesSnapshot } from './postgres-statements.ts';
 import { traitsOf } from './statement-traits.ts';
@@ -10,16 +11,16 @@ export interface Setters {
   /** Changes whenever any function does. */
   readonly version: string;
   readonly settings: readonly string[];
-  /** For each function, whether it computes the name of a setting. */
-  readonly functions: ReadonlyMap<string, boolean>;
+  readonly functions: ReadonlySet<string>;
+  /** One of them computes the name of a setting. */
+  readonly hasUnknown: boolean;
 }
 
 export interface SettingsHost {
   readonly client: pg.PoolClient;
   awaitsSnapshot(): boolean;
   setters(): Promise<Setters>;
-  /** A setting with a computed name has outlived its transaction. */
-  onUnknownSetting(): void;
+  readonly computed: ComputedSettings;
 }
 
 /** Lower object IDs are the server's own. */
@@ -41,13 +42,14 @@ export async function readSetters(client: pg.PoolClient, owner: object): Promise
   const known = knownSetters.get(owner);
   if (known !== undefined && known.version === (await client.query(selectVersion)).rows[0].version) return known;
   const [{ version, functions: sources }] = (await client.query(selectSetters)).rows;
-  const [settings, functions] = [new Set<string>(), new Map<string, boolean>()];
-  for (const [name, source] of JSON.parse(sources as string) as [string, string][]) {
-    const { names, hasUnknown } = settingsOfCode(source);
-    for (const setting of names) settings.add(setting);
-    functions.set(name.toLowerCase(), hasUnknown || functions.get(name.toLowerCase()) === true);
-  }
-  const setters = { version: version as string, settings: [...settings], functions };
+  const functions = JSON.parse(sources as string) as [name: string, source: string][];
+  const found = functions.map(([, source]) => settingsOfCode(source));
+  const setters = {
+    version: version as string,
+    settings: found.flatMap(({ names }) => names),
+    functions: new Set(functions.map(([name]) => name.toLowerCase())),
+    hasUnknown: found.some(({ hasUnknown }) => hasUnknown),
+  };
   knownSetters.set(owner, setters);
   return setters;
 }
@@ -68,10 +70,15 @@ export class PostgresLocalSettings implements LocalSettings {
     const isQuery = takesSnapshot(text);
     const setters = isQuery ? await this.#host.setters() : undefined;
     const calls = setters?.functions.size ? (traitsOf(text).words.match(/\b\w+(?=\s*\()/g) ?? []) : [];
-    const called = calls.map((name) => setters?.functions.get(name));
-    this.#hasUnknown ||= hasUnknown || called.includes(true);
-    this.hasSettings ||= this.#hasUnknown || names.length > 0 || called.includes(false);
-    const fresh = [...new Set([...names, ...(setters?.settings ?? [])])].filter((name) => !this.#restores.has(name));
+    const { computed } = this.#host;
+    this.hasSettings ||= hasUnknown || names.length > 0 || calls.some((name) => setters?.functions.has(name));
+    this.#hasUnknown ||= hasUnknown || (setters?.hasUnknown === true && (await computed.areMadeBy(text)));
+    const possible = [
+      ...names,
+      ...(setters?.settings ?? []),
+      ...(this.#hasUnknown && isQuery ? await computed.namesToRestore() : []),
+    ];
+    const fresh = [...new Set(possible)].filter((name) => !this.#restores.has(name));
     if (!isQuery && this.#host.awaitsSnapshot()) for (const name of fresh) await this.#saveWithoutQuery(name);
     else if (fresh.length > 0) await this.#save(fresh);
   }
@@ -83,7 +90,7 @@ export class PostgresLocalSettings implements LocalSettings {
     const restores = [...this.#restores].sort(([a], [b]) => rank(b) - rank(a)).map(([, statement]) => statement);
     const statements = [...before, ...restores, ...after];
     if (statements.length > 0) await this.#host.client.query(statements.join('; '));
-    if (this.#hasUnknown) this.#host.onUnknownSetting();
+    this.#host.computed.hasOutlived ||= this.#hasUnknown;
   }
 
   async #save(names: readonly string[]): Promise<void> {

@@ -2,6 +2,7 @@
 import type pg from 'pg';
 import type { Definition } from './indirect-use.ts';
 import type { LocalSettings } from './orm-nesting.ts';
+import { ComputedSettings } from './postgres-computed-settings.ts';
 import {
   isUsers,
   PostgresLocalSettings,
@@ -39,7 +40,15 @@ const compareSnapshot = `
     EXCEPTION WHEN invalid_parameter_value THEN NULL; END;
     PERFORM set_config('dtp.is_current', is_current::text, true);
   END $$; SELECT current_setting('dtp.is_current') AS answer`;
-/** A partition and its parent count as views of each other. */
+/** The session has these locks, so this does not wait. */
+const keepAdvisoryLocks = `
+  SELECT CASE WHEN objsubid = 1 AND is_shared THEN pg_try_advisory_xact_lock_shared(key)
+    WHEN objsubid = 1 THEN pg_try_advisory_xact_lock(key)
+    WHEN is_shared THEN pg_try_advisory_xact_lock_shared(classid::int, objid::int)
+    ELSE pg_try_advisory_xact_lock(classid::int, objid::int) END
+  FROM (SELECT *, mode = 'ShareLock' AS is_shared, (classid::bigint << 32) | objid::bigint AS key FROM pg_catalog.pg_locks
+    WHERE locktype = 'advisory' AND pid = pg_backend_pid()) AS held`;
+/** A partition and its parent count as views of each other. With $2, defaults and checks count as triggers. */
 const selectDefinitions = `
   WITH named AS (SELECT oid, relname, relkind FROM pg_catalog.pg_class c WHERE ${isUsers('c')} AND lower(relname) = ANY($1))
   SELECT coalesce(json_agg(json_build_array(name, type, sql)), '[]')::text AS definitions FROM (
@@ -54,6 +63,9 @@ const selectDefinitions = `
       FROM named JOIN pg_catalog.pg_rewrite r ON named.oid = ev_class AND ev_type <> '1'
     UNION ALL SELECT relname, 'cascade', format('update %s', conrelid::regclass)
       FROM named JOIN pg_catalog.pg_constraint ON named.oid = confrelid AND concat(confupdtype, confdeltype) ~ '[cnd]'
+    UNION ALL SELECT relname, 'trigger', pg_get_expr(adbin, adrelid) FROM named JOIN pg_catalog.pg_attrdef ON named.oid = adrelid AND $2
+    UNION ALL SELECT relname, 'trigger', pg_get_expr(conbin, conrelid)
+      FROM named JOIN pg_catalog.pg_constraint ON named.oid = conrelid AND contype = 'c' AND $2
     UNION ALL SELECT proname, 'code', CASE WHEN prosrc = '' THEN pg_get_functiondef(p.oid) ELSE prosrc END
       FROM pg_catalog.pg_proc p WHERE ${isUsers('p')} AND lower(proname) = ANY($1)) AS found (name, type, sql)`;
 const temporaryTable = /\btable\s+(?:if\s+not\s+exists\s+)?(?:\w+\.)?(\w+)[^;]*\bon\s+commit\s+(drop|delete)/g;
@@ -65,14 +77,12 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
   readonly setsRunningTransaction = true;
   readonly takesSnapshot = takesSnapshot;
   readonly #client: pg.PoolClient;
-  readonly #guard: Guard;
   readonly #start: PostgresStart | undefined;
   readonly #settingsHost: SettingsHost;
   #setters: Setters | undefined;
   #constraintCheck: string[] | undefined;
   /** The application sets the modes of constraints for the whole branch. */
   #hasOwnModes = false;
-  #hasUnknownSetting = false;
 
   constructor(
     client: pg.PoolClient,
@@ -82,14 +92,13 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     this.sharedSnapshot = sharedSnapshot;
     this.hasOwnIsolation = isolation !== undefined;
     this.#client = client;
-    this.#guard = guard;
     this.#start = start;
     this.owner = owner;
     this.#settingsHost = {
       client,
       awaitsSnapshot: () => this.awaitsSnapshot,
       setters: async () => (this.#setters ??= await readSetters(client, owner)),
-      onUnknownSetting: () => (this.#hasUnknownSetting = true),
+      computed: new ComputedSettings(client, guard, owner, (names) => this.definitions(names, 'settings')),
     };
   }
 
@@ -111,16 +120,14 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     return (results as pg.QueryResult[])[1]?.rows[0].answer === 'true';
   }
 
-  /** The session has the lock, so this does not wait. */
-  async keepLock(text: string, values: unknown): Promise<void> {
-    await this.#client.query(
-      text.replaceAll(/\bpg_advisory_unlock/gi, 'pg_try_advisory_xact_lock'),
-      values as unknown[],
-    );
+  /** The rollback of a savepoint would release them. */
+  async keepLocks(_text: string, _values: unknown, isNested: boolean): Promise<boolean> {
+    if (!isNested) await this.#client.query(keepAdvisoryLocks);
+    return !isNested;
   }
 
-  async definitions(names: readonly string[]): Promise<Definition[]> {
-    const { rows } = await this.#client.query(selectDefinitions, [names]);
+  async definitions(names: readonly string[], purpose: 'overlap' | 'snapshot' | 'settings'): Promise<Definition[]> {
+    const { rows } = await this.#client.query(selectDefinitions, [names, purpose === 'settings']);
     return JSON.parse(rows[0].definitions as string) as Definition[];
   }
 
@@ -132,14 +139,11 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     return { command: command.toUpperCase(), rowCount: null, oid: 0, rows: [], fields: [] };
   }
 
-  async before(text: string, isNested: boolean): Promise<string> {
+  async before({ text, values }: Statement<unknown>, isNested: boolean): Promise<string> {
     this.#hasOwnModes ||= !isNested && /\bset\s+constraints\b/i.test(text);
-    if (this.#hasUnknownSetting && !isSavepointCommand(text)) {
-      const problem =
-        'a nested transaction has made a local setting with a computed name, which would apply to later statements too.';
-      throw this.#guard.refuse(problem, 'Pass the name to set_config as a literal or a parameter.');
-    }
-    return this.#start?.before(text, isNested) ?? text;
+    const { computed } = this.#settingsHost;
+    if (computed.hasOutlived && !isSavepointCommand(text)) await computed.check(text, values);
+    return this.#start?.before(text, isNested, values) ?? text;
   }
 
   leadOf(text: string): Statement<pg.QueryResult> | undefined {

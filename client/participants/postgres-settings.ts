@@ -1,4 +1,4 @@
-/** Finds the local settings that PostgreSQL text makes. The server cannot list those that an application has named itself. */
+/** Finds the settings that PostgreSQL text makes or reads. The server cannot list those that an application has named itself. */
 import { statementsOf } from './postgres-statements.ts';
 
 export interface FoundSettings {
@@ -12,8 +12,10 @@ const setLocal = new RegExp(
   String.raw`\bset${gap}local${gap}(time\s+zone|session\s+authorization|xml\s+option|[\p{L}\w$."]*)`,
   'gisu',
 );
-const argument = String.raw`\s*('[^']*'|\$\d+|true|false)(?:\s*::\s*\w+)?\s*`;
-const setConfig = new RegExp(String.raw`\bset_config"?\s*\((?:${argument},(?:${argument},${argument}\))?)?`, 'gi');
+const setConfig = /\bset_config"?\s*\(/gi;
+const currentSetting = /\bcurrent_setting"?\s*\(/gi;
+const show = /\bshow\s+([\p{L}\w$"]+\.[\p{L}\w$."]+)/giu;
+const constant = /^\s*(?:'([^']*)'|\$(\d+)|(true|false))(?:\s*::\s*\w+)?\s*$/i;
 const aliases = new Map([
   ['time zone', 'timezone'],
   ['session authorization', 'session_authorization'],
@@ -32,13 +34,11 @@ export function settingsOfStatement(text: string, values: unknown): FoundSetting
 }
 
 export function settingsOfCode(code: string, values: readonly unknown[] = []): FoundSettings {
-  const valueOf = (given = ''): unknown =>
-    given.startsWith('$') ? values[Number(given.slice(1)) - 1] : given.replaceAll("'", '');
   const found = [
     ...[...code.matchAll(setLocal)].map(([, name = '']) => name.replaceAll('"', '').replace(/\s+/, ' ')),
-    ...[...code.matchAll(setConfig)]
-      .filter(([, , , isLocal]) => !/^f/i.test(String(valueOf(isLocal))))
-      .map(([, name]) => valueOf(name)),
+    ...argumentsOf(setConfig, code, values)
+      .filter(([, , isLocal]) => !/^f/i.test(String(isLocal)))
+      .map(([name]) => name),
   ];
   const names = found
     .filter((name): name is string => typeof name === 'string' && /[^.]$/.test(name))
@@ -47,4 +47,30 @@ export function settingsOfCode(code: string, values: readonly unknown[] = []): F
     names: names.filter((name) => !/^transaction(?:$|_(?:iso|read|def))/.test(name)),
     hasUnknown: names.length < found.length,
   };
+}
+
+export function settingsReadBy(code: string, values: unknown): FoundSettings {
+  const found = [
+    ...argumentsOf(currentSetting, code, Array.isArray(values) ? values : []).map(([name]) => name),
+    ...[...code.matchAll(show)].map(([, name = '']) => name.replaceAll('"', '')),
+  ];
+  const names = found.filter((name) => typeof name === 'string').map((name) => name.toLowerCase());
+  return { names, hasUnknown: names.length < found.length };
+}
+
+/** The arguments of each call. One that is neither a literal nor a parameter is undefined. */
+function argumentsOf(call: RegExp, code: string, values: readonly unknown[]): unknown[][] {
+  return [...code.matchAll(call)].map(({ 0: start, index }) => {
+    const texts = [''];
+    let depth = 0;
+    for (const [token] of code.slice(index + start.length).matchAll(/'[^']*'|[^'()[\],]+|./gs)) {
+      depth += Number('(['.includes(token)) - Number(')]'.includes(token));
+      if (depth < 0) break;
+      texts.push(token === ',' && depth === 0 ? '' : `${texts.pop()}${token}`);
+    }
+    return texts.map((text) => {
+      const [, literal, parameter, truth] = constant.exec(text) ?? [];
+      return parameter === undefined ? (literal ?? truth) : values[Number(parameter) - 1];
+    });
+  });
 }

@@ -11,7 +11,7 @@ import { leadOf, statementsOf, takesSnapshot } from './postgres-statements.ts';
 
 const mustBeFirst =
   /^set (?:local |session )?transaction(?: .*\b(?:isolation|snapshot|deferrable)|_isolation|_deferrable)\b/;
-const makesReadOnly = /^set .*\btransaction(?: .*read only|_read_only)\b|\bset_config \(/;
+const makesReadOnly = /^set .*\btransaction(?: .*read only|_read_only)\b|\bset_config \(|^do /;
 const mayMakeReadOnly = /\bread\s+only\b|transaction_read_only/i;
 
 const has = (text: string, pattern: RegExp): boolean => statementsOf(text).some((words) => pattern.test(words));
@@ -45,9 +45,10 @@ export class PostgresStart {
   }
 
   /** Call it before each statement of the application. Resolves to the text to send. */
-  async before(text: string, isInSavepoint: boolean): Promise<string> {
+  async before(text: string, isInSavepoint: boolean, values?: unknown): Promise<string> {
     const isFirst = this.isUnused && /\btransaction/i.test(text) && has(text, mustBeFirst);
-    const isReadOnly = mayMakeReadOnly.test(text) && has(text, makesReadOnly);
+    const isNamed = mayMakeReadOnly.test(text) || (Array.isArray(values) && values.includes('transaction_read_only'));
+    const isReadOnly = isNamed && has(text, makesReadOnly);
     if (this.#setUp !== null) {
       if (isFirst || isReadOnly || hasSnapshot(this.#level)) await this.#beginAgain(this.#setUp);
       else if (!isInSavepoint && leadOf(text) === text) this.#setUp.push(text);

@@ -9,7 +9,7 @@ import type pg from 'pg';
 import { checkParticipant, participantError, type Branch, type Participant } from '../layers/join/participant.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
-import { lenderOf, nest, type OrmNested } from './lender.ts';
+import { lenderOf, nest, overriding, type OrmNested } from './lender.ts';
 import type { JoinedPostgres } from './postgres-client.ts';
 
 /** The same type as `Prisma.TransactionClient`, with the client's extensions. */
@@ -56,17 +56,6 @@ export function prisma<Client extends { $transaction: unknown }>(
     }
   };
   return overriding<Participant>(participant, { begin }) as Participant<JoinedPrisma<Client>>;
-}
-
-/** Inheritance would not reach the private fields of the target. */
-function overriding<T extends object>(target: T, own: Partial<T>): T {
-  return new Proxy(target, {
-    get(_, name) {
-      if (Object.hasOwn(own, name)) return own[name as keyof T];
-      const value: unknown = Reflect.get(target, name);
-      return typeof value === 'function' ? value.bind(target) : value;
-    },
-  });
 }
 
 interface Link {

@@ -12,7 +12,8 @@ import type { OrmNested } from './lender.ts';
 import { enclosingLevels, OrmNesting, runInLevel, untrack, type Level, type LocalSettings } from './orm-nesting.ts';
 import { SessionLocks, type LockHost } from './session-locks.ts';
 import type { Guard } from './sql-driver.ts';
-import { conflicts, harmless, isSavepointCommand, isWriting, traitsOf, type Traits } from './statement-traits.ts';
+import { conflicts, harmless, isSavepointCommand, isUnaffected, isWriting } from './statement-traits.ts';
+import { traitsOf, withoutAssumedTables, type Traits } from './statement-traits.ts';
 import { StatementTurns, type Access } from './statement-turns.ts';
 
 const levels = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'];
@@ -61,7 +62,7 @@ export interface SavepointHost<Result> extends SnapshotHost, LockHost {
   /** What the driver returns for this command. */
   resultOf(command: string): Result;
   /** It sees each statement first, and may refuse it. Resolves to the text to send. */
-  before(text: string, isNested: boolean): Promise<string>;
+  before(statement: Statement<unknown>, isNested: boolean): Promise<string>;
   /** The start of a nested statement that must run before any query of the client's own, if there is one. */
   leadOf?(text: string): Statement<Result> | undefined;
 }
@@ -92,6 +93,10 @@ interface Nested extends Modes {
   isMixed: boolean;
   /** The branch's snapshot is older than this transaction. */
   hasOldSnapshot?: boolean;
+  /** Writes before it are guarded by a session lock. */
+  followsGuardedWrite?: boolean;
+  /** From the first statement that has overtaken it: the writes of those that its own snapshot would not show. */
+  hidden?: Traits[];
 }
 
 /** A statement with what is known about its origin. */
@@ -114,6 +119,8 @@ function unlessAborted(error: unknown): void {
   if ((error as { code?: unknown }).code !== transactionFailed) throw error;
 }
 
+const overlapProblem =
+  'a statement overlaps with a nested transaction that stays open, and one connection cannot isolate them.';
 const overlapAdvice =
   'Run them one after another, and inside a transaction use only the object that its callback receives.';
 
@@ -139,9 +146,7 @@ export class Savepoints<Result> {
     this.#indirect = new IndirectUse(guard, (names) => host.definitions(names, 'overlap'));
     this.#reads = new FreshReads(host, guard);
     this.#locks = new SessionLocks(host, guard);
-    const problem =
-      'a statement overlaps with a nested transaction that stays open, and one connection cannot isolate them.';
-    this.#turns = new StatementTurns(guard, () => guard.refuse(problem, overlapAdvice));
+    this.#turns = new StatementTurns(guard, () => guard.refuse(overlapProblem, overlapAdvice));
     guard.checkEnd = () => {
       if (this.#openCount > 0 || this.#orms.hasRunningCallback)
         throw guard.refuse(
@@ -167,7 +172,7 @@ export class Savepoints<Result> {
     const call = callOf(borrower, statement, enclosingLevels());
     const access = (): Access => (verb === undefined ? this.#accessOfCall(call) : 'free');
     const inspect = async (): Promise<unknown> => access() === 'conflicting' && this.#inspect(call.traits());
-    return this.#turns.run(borrower, { access, inspect }, async () => {
+    return this.#turns.run(borrower, { access, inspect, isOfTransaction: borrower.open.length > 0 }, async () => {
       // The branch may have ended while the statement waited.
       this.#guard.check();
       if (verb === undefined) return this.#send(call);
@@ -215,7 +220,9 @@ export class Savepoints<Result> {
   }
 
   #inTurn<T>(queue: object, work: () => Promise<T>, access = (): Access => 'free'): Promise<T> {
-    return this.#guard.run(() => this.#turns.run(queue, { access }, () => (this.#guard.check(), work())));
+    return this.#guard.run(() =>
+      this.#turns.run(queue, { access, isOfTransaction: true }, () => (this.#guard.check(), work())),
+    );
   }
 
   #accessOfCall({ borrower, enclosing, traits }: Call<Result>): Access {
@@ -233,16 +240,56 @@ export class Savepoints<Result> {
   }
 
   #accessOf(borrower: Borrower, traits: () => Traits): Access {
-    const others = this.#othersOf(borrower);
-    if (others.length === 0) return 'free';
-    const wanted = this.#indirect.known([traits()]);
-    if (wanted === undefined) return 'conflicting';
-    const isInTheWay = ({ scope, isReadOnly, statements, level = this.#level }: Nested): boolean => {
-      const done = traits() === harmless ? [] : this.#indirect.known(statements.values());
-      if (scope?.hasSettings === true || isReadOnly === true || done === undefined) return true;
-      return done.some((own) => wanted.some((other) => conflicts(own, other, hasSnapshot(level))));
+    const accesses = this.#othersOf(borrower).map((nested) => {
+      const access = this.#accessBeside(nested, traits());
+      // A loop must not wait in each round.
+      return access === 'overtaking' && nested.hidden !== undefined ? 'independent' : access;
+    });
+    return (['conflicting', 'overtaking', 'independent'] as const).find((each) => accesses.includes(each)) ?? 'free';
+  }
+
+  #accessBeside({ scope, isReadOnly, statements, level = this.#level }: Nested, traits: Traits): Access {
+    if (scope?.hasSettings === true || isReadOnly === true) return 'conflicting';
+    const holdsForAll = (
+      test: (own: Traits, other: Traits) => boolean,
+      as = (each: Traits): Traits => each,
+    ): boolean => {
+      const done = this.#indirect.known(traits === harmless ? [] : [...statements.values()].map(as));
+      const wanted = this.#indirect.known([as(traits)]);
+      return wanted !== undefined && done?.every((own) => wanted.every((other) => test(own, other))) === true;
     };
-    return others.some(isInTheWay) ? 'conflicting' : 'independent';
+    const isIndependent = (own: Traits, other: Traits): boolean => !conflicts(own, other, hasSnapshot(level));
+    if (holdsForAll(isIndependent)) return 'independent';
+    // The server finds no serialization anomaly within one connection.
+    const mayOvertake = holdsForAll(level === 'serializable' ? isIndependent : isUnaffected, withoutAssumedTables);
+    return mayOvertake ? 'overtaking' : 'conflicting';
+  }
+
+  /** Whether the statement conflicts with any of the earlier ones, also through views, functions and triggers. */
+  async #conflicts(earlier: readonly Traits[], traits: Traits): Promise<boolean> {
+    const done = await this.#indirect.load(earlier.map(withoutAssumedTables));
+    const wanted = await this.#indirect.load([withoutAssumedTables(traits)]);
+    return done.some((own) => wanted.some((other) => conflicts(own, other, true)));
+  }
+
+  /** A transaction that others have overtaken may go on only if their work cannot change its result. */
+  async #checkOrder({ statement, enclosing, traits }: Call<Result>, own: readonly Nested[]): Promise<void> {
+    if (isSavepointCommand(statement.text)) return;
+    const conflictsWith = (texts: readonly string[]): Promise<boolean> =>
+      this.#conflicts(texts.map(traitsOf), traits());
+    const hidden = own.flatMap((nested) => nested.hidden ?? []);
+    const keepsOrder = await this.#orms.keepsOrder(enclosing, statement.text, own.length > 0, conflictsWith);
+    if (!keepsOrder || (hidden.length > 0 && (await this.#conflicts(hidden, traits()))))
+      throw this.#guard.refuse(overlapProblem, overlapAdvice);
+  }
+
+  #noteBeside(nested: Nested, traits: Traits): void {
+    const effects = this.#indirect.known([traits]);
+    const isReading = effects?.every(({ kind, tables }) => kind === 'read' || tables?.length === 0) === true;
+    nested.isMixed ||= !isReading;
+    if (this.#accessBeside(nested, traits) !== 'overtaking') return;
+    nested.hidden ??= [];
+    if (!isReading && hasSnapshot(nested.level ?? this.#level)) nested.hidden.push(traits);
   }
 
   /** After a failure the statement counts as conflicting. */
@@ -278,19 +325,19 @@ export class Savepoints<Result> {
     this.#openCount++;
   }
 
-  async #send({ borrower, statement, enclosing, traits }: Call<Result>): Promise<Result> {
+  async #send(call: Call<Result>): Promise<Result> {
+    const { borrower, statement, enclosing, traits } = call;
     const own = [...borrower.within.filter(({ isOpen }) => isOpen), ...borrower.open];
     const [innermost, others] = [own.at(-1), this.#othersOf(borrower)];
     const isNested = innermost !== undefined || this.#orms.innermost !== undefined;
     borrower.hasFailedCommit = false;
     if (this.#orms.note(enclosing) && /^\s*rollback\b/i.test(statement.text)) throw this.#refuseRollback();
-    for (const other of others)
-      other.isMixed ||=
-        this.#indirect.known([traits()])?.every(({ kind, tables }) => kind === 'read' || tables?.length === 0) !== true;
+    for (const other of others) this.#noteBeside(other, traits());
     try {
-      let text = await this.#host.before(statement.text, innermost !== undefined);
+      let text = await this.#host.before(statement, innermost !== undefined);
       const lead = isNested ? this.#host.leadOf?.(text) : undefined;
       if (lead !== undefined) await this.#send(callOf(borrower, lead, enclosing));
+      await this.#checkOrder(call, own);
       for (const nested of own) await this.#enter(nested, traits(), enclosing);
       const wanted = innermost ?? borrower.modes;
       if (wanted.isReadOnly === true && isWriting(traits()))
@@ -305,7 +352,9 @@ export class Savepoints<Result> {
       await this.#orms.innermost?.settings?.prepareFor(statement);
       this.#reads.note(text);
       const send = (): Promise<Result> => statement.send(text);
-      return await (statement.isOfOrm ? send() : this.#locks.around(statement, traits, isNested, send));
+      // On a pool too, a transaction that releases a lock has not committed its own writes.
+      const place = { isNested, mayRelease: outermost?.followsGuardedWrite === false };
+      return await (statement.isOfOrm ? send() : this.#locks.around(statement, traits, place, send));
     } catch (error) {
       // In PostgreSQL, it has aborted their savepoints too.
       for (const other of others) other.isMixed = true;
@@ -318,6 +367,7 @@ export class Savepoints<Result> {
       this.#orms.overtake(enclosing);
       this.#level = await this.#host.isolation();
       nested.hasOldSnapshot = this.#reads.isOld(this.#level);
+      nested.followsGuardedWrite = this.#locks.isGuarding;
       nested.scope = await this.#host.open(`dtp_nested_${++this.#savepoints}`, nested.isReadOnly === true);
       this.#started.push(nested);
     }

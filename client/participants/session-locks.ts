@@ -7,13 +7,11 @@ import { isWriting, type Traits } from './statement-traits.ts';
 
 const lock = /\b(?:pg_(?:try_)?advisory_lock\w*|get_lock)\s*\(/i;
 const unlock = /\b(?:pg_advisory_unlock\w*|release_lock|release_all_locks)\s*\(/i;
-/** A statement that does nothing else. */
-const loneUnlock =
-  /^(?:select|do)\s+[\w.]*(?:_unlock|_unlock_shared|release_lock)\s*\((?:[^()]|\([^()]*\))*\)(?:\s+(?:as\s+)?\w+)?[\s;]*$/;
+const unlockAll = /_unlock_all\b|\brelease_all_locks\b/i;
 
 export interface LockHost {
-  /** Holds the lock that this statement is about to release, until the branch ends. */
-  keepLock(text: string, values: unknown): Promise<void>;
+  /** Holds the locks that this statement is about to release, until the branch ends. Resolves to false if it cannot. */
+  keepLocks(text: string, values: unknown, isNested: boolean): Promise<boolean>;
 }
 
 export class SessionLocks {
@@ -21,26 +19,33 @@ export class SessionLocks {
   readonly #guard: Guard;
   /** `guards`: a write has followed it. */
   #state: 'none' | 'taken' | 'guards' = 'none';
+  /** The statements that took a lock, less those that released one. */
+  #held = 0;
 
   constructor(host: LockHost, guard: Guard) {
     this.#host = host;
     this.#guard = guard;
   }
 
-  /** `isNested`: the rollback of a savepoint could still release what `keepLock` takes. */
+  get isGuarding(): boolean {
+    return this.#state === 'guards' && this.#held > 0;
+  }
+
   async around<T>(
     { text, values }: { readonly text: string; readonly values?: unknown },
     traits: () => Traits,
-    isNested: boolean,
+    { isNested, mayRelease }: { readonly isNested: boolean; readonly mayRelease: boolean },
     send: () => Promise<T>,
   ): Promise<T> {
     const calls = (pattern: RegExp): boolean => pattern.test(text) && pattern.test(traits().words);
-    if (this.#state === 'none' && calls(lock)) this.#state = 'taken';
-    if (this.#state === 'none') return send();
+    if (calls(lock)) this.#held++;
+    if (this.#state === 'none' && this.#held === 0) return send();
+    if (this.#state === 'none') this.#state = 'taken';
     if (['insert', 'write'].includes(traits().kind) && (traits().tables !== null || isWriting(traits())))
       this.#state = 'guards';
-    if (this.#state === 'taken' || !calls(unlock)) return send();
-    if (!isNested && loneUnlock.test(traits().words)) return this.#host.keepLock(text, values).then(send);
+    if (!calls(unlock)) return send();
+    this.#held = calls(unlockAll) ? 0 : Math.max(0, this.#held - 1);
+    if (this.#state === 'taken' || mayRelease || (await this.#host.keepLocks(text, values, isNested))) return send();
     // Otherwise the lock would stay on a pooled connection.
     await send();
     throw this.#guard.refuse(

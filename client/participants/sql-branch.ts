@@ -59,6 +59,10 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
     return this.#context.after(delayMs, action);
   }
 
+  remainingMs(): number {
+    return this.#context.remainingMs();
+  }
+
   check(): void {
     if (!this.isOpen) throw usedTooLate(this.#participant);
   }

@@ -67,12 +67,14 @@ export interface Guard {
   /** Throws unless the branch is open. */
   check(): void;
   after(delayMs: number, action: () => void): { cancel(): void };
+  /** The time until the transaction's deadline, if that is known. */
+  remainingMs?(): number;
   run<T>(statement: () => Promise<T>): Promise<T>;
   /** Returns the error to throw. The transaction cannot commit any more, even if the application catches it. */
   refuseEnding(statement: string, cause?: unknown): DtpError;
   /** The same for any other misuse. */
   refuse(problem: string, advice: string, cause?: unknown): DtpError;
-  /** In the first few attempts, throws and makes the function run again. It is for a problem that depends on other transactions. */
+  /** In the first few attempts, throws and makes the function run again. It is for a problem that another run may not have. */
   retryAtFirst?(problem: string, advice: string): void;
   /** Called when the work ends. It throws if the branch must not commit. */
   checkEnd?: () => void;

@@ -58,3 +58,17 @@ export function conflicts(own: Traits, other: Traits, hasSnapshot: boolean): boo
     own.kind === 'read' ? other.kind === 'read' || !hasSnapshot : own.kind === 'insert' && other.kind === 'insert';
   return !isCompatible && own.tables.some((table) => tables.includes(table));
 }
+
+/** For a caller that follows the statement's functions: one that names no table then uses none itself. */
+export function withoutAssumedTables(traits: Traits): Traits {
+  const usesNone = isSavepointCommand(traits.words) || (traits.kind === 'lock' && !takesLock(traits));
+  return usesNone ? { ...traits, tables: [] } : traits;
+}
+
+/** Whether `other` has the same result inside a transaction that has run `own` as on another connection, unless it is blocked there. */
+export function isUnaffected(own: Traits, other: Traits): boolean {
+  if (own.tables === null || other.tables === null) return false;
+  // A table lock or a schema change keeps inserts out.
+  if (other.kind === 'insert' && (own.kind !== 'write' || isWriting(own))) return true;
+  return (own.kind === 'lock' && other.kind === 'read') || !conflicts(own, other, false);
+}

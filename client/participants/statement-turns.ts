@@ -7,25 +7,28 @@
 import type { Guard } from './sql-driver.ts';
 
 /**
- * With `independent`, another's transaction is open, but the statement does not conflict with it. With `overtaking`, a transaction
- * should start after the open one, but can also start inside it.
+ * With `independent`, another's transaction is open, but the statement does not conflict with it. With `overtaking`, it should run
+ * after the open transaction, but may run inside it as a last resort.
  */
 export type Access = 'free' | 'independent' | 'overtaking' | 'conflicting';
 
 interface Turn {
   readonly access: () => Access;
   readonly inspect?: (() => Promise<unknown>) | undefined;
+  /** It starts or continues a transaction, which more often follows the open one than is awaited by it. */
+  readonly isOfTransaction?: boolean | undefined;
   readonly start: () => Promise<void>;
   readonly reject: (error: Error) => void;
 }
 
 const shareAfterMs = 100;
-const refuseAfterMs = 2_000;
+const giveUpAfterMs = 2_000;
+const transactionWaitMsMax = 10_000;
 
 export class StatementTurns<Borrower> {
   /** Whose statement is running. */
   current: Borrower | undefined;
-  readonly #clock: Pick<Guard, 'after'>;
+  readonly #clock: Pick<Guard, 'after' | 'remainingMs'>;
   readonly #refuse: () => Error;
   /** No list is empty. */
   readonly #waiting = new Map<Borrower, Turn[]>();
@@ -35,7 +38,7 @@ export class StatementTurns<Borrower> {
   #isShared = false;
   #isInspecting = false;
 
-  constructor(clock: Pick<Guard, 'after'>, refuse: () => Error) {
+  constructor(clock: Pick<Guard, 'after' | 'remainingMs'>, refuse: () => Error) {
     this.#clock = clock;
     this.#refuse = refuse;
   }
@@ -45,11 +48,7 @@ export class StatementTurns<Borrower> {
   }
 
   /** `inspect` may use the idle connection to find out whether a waiting statement is independent. */
-  run<T>(
-    borrower: Borrower,
-    { access, inspect }: Pick<Turn, 'access' | 'inspect'>,
-    work: () => Promise<T>,
-  ): Promise<T> {
+  run<T>(borrower: Borrower, turn: Omit<Turn, 'start' | 'reject'>, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const start = async (): Promise<void> => {
         try {
@@ -61,7 +60,7 @@ export class StatementTurns<Borrower> {
         this.next();
       };
       const turns = this.#waiting.get(borrower) ?? [];
-      turns.push({ access, inspect, start, reject });
+      turns.push({ ...turn, start, reject });
       this.#waiting.set(borrower, turns);
       this.next();
     });
@@ -96,9 +95,16 @@ export class StatementTurns<Borrower> {
     return true;
   }
 
+  /** An idle transaction may only be slow, and then waiting is the one way to keep the order. */
+  #waitMs(): number {
+    const hasTransaction = [...this.#waiting.values()].some(([turn]) => turn?.isOfTransaction === true);
+    const affordableMs = hasTransaction ? (this.#clock.remainingMs?.() ?? 0) / 3 : 0;
+    return Math.max(giveUpAfterMs, Math.min(transactionWaitMsMax, Math.floor(affordableMs)));
+  }
+
   #stalled(isFinal: boolean): void {
     for (const borrower of this.#waiting.keys()) if (this.#tryStart(borrower, true, isFinal)) return;
-    if (!isFinal) return void (this.#timer = this.#clock.after(refuseAfterMs, () => this.#stalled(true)));
+    if (!isFinal) return void (this.#timer = this.#clock.after(this.#waitMs(), () => this.#stalled(true)));
     for (const turns of this.#waiting.values()) for (const { reject } of turns) reject(this.#refuse());
     this.#waiting.clear();
   }

@@ -1,12 +1,11 @@
 /** Nested transactions on a joined connection behave as in the ORM's own transaction, or as on a pool. */
 import { randomUUID } from 'node:crypto';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { open } from '../../client/index.ts';
-import { postgres } from '../../client/participants/postgres.ts';
+import { StatementTurns } from '../../client/participants/statement-turns.ts';
 import { eventually } from '../cluster/harness.ts';
 import { requireLibrary } from '../libraries.ts';
-import { cases, compareWithReferences, expectReference, steps } from './differential.ts';
-import { leaveUndecided } from './lost-client.ts';
+import { cases, compareWithReferences, expectReference, gate, steps } from './differential.ts';
+import { testFirstQuery } from './first-query.ts';
 import { useOrms } from './orm-servers.ts';
 import { poolUsers } from './orms.ts';
 
@@ -14,10 +13,6 @@ const setUp = useOrms();
 const fail = () => Promise.reject(new Error('on purpose'));
 const ignore = () => {};
 
-const gate = () => {
-  let pass;
-  return Object.assign(new Promise((resolve) => (pass = resolve)), { pass });
-};
 const modes = [
   ['postgres', {}],
   ['postgres', { isolation: 'repeatable read', prepare: false }],
@@ -94,6 +89,47 @@ it.each(['TypeORM', 'Sequelize', 'Prisma'])(
   },
 );
 
+it.each(['TypeORM', 'Sequelize', 'Prisma'])('an overtaken transaction of %s loses no update', async (name) => {
+  const orm = await setUp(name, 'postgres', { isHurried: true });
+  const overtaken = gate();
+  const slow = async (inner) => {
+    const [{ n }] = await orm.query(inner, 'SELECT n FROM counter FOR UPDATE');
+    await overtaken.then(() => orm.query(inner, `UPDATE counter SET n = ${n + 1}`));
+  };
+  const both = (on) =>
+    Promise.allSettled([
+      orm.nest(on, slow),
+      orm.nest(on, (inner) => steps.increment(orm, inner)).finally(overtaken.pass),
+    ]);
+  await expect(orm.joined(both)).rejects.toThrow('cannot isolate them');
+  expect(await orm.elsewhere('SELECT n FROM counter')).toEqual([{ n: 0 }]);
+});
+
+it('the callback of TypeORM can nest from a task that has lost the async context', async () => {
+  const orm = await setUp('TypeORM', 'postgres', { isHurried: true });
+  const task = gate();
+  const worker = task.then((work) => work());
+  const decline = async (inner) => {
+    await steps.increment(orm, inner);
+    task.pass(() => orm.nest(inner, (last) => steps.increment(orm, last)));
+    await worker.then(() => steps.increment(orm, inner)).then(fail);
+  };
+  await orm.joined((on) => orm.nest(on, decline).catch(() => orm.insert(on, 'a')));
+  expect([await orm.ids(), await orm.elsewhere('SELECT n FROM counter')]).toEqual([['a'], [{ n: 0 }]]);
+});
+
+it('a transaction waits longer for its turn than a statement does, if the deadline allows', async () => {
+  const waitOf = async (isOfTransaction, remainingMs) => {
+    const delays = [];
+    const after = (delayMs, action) => (delays.push(delayMs), queueMicrotask(action), { cancel: ignore });
+    const turns = new StatementTurns({ after, remainingMs: () => remainingMs }, () => new Error('refused'));
+    await turns.run('borrower', { access: () => 'overtaking', isOfTransaction }, async () => {});
+    return delays.at(-1);
+  };
+  const waits = [waitOf(false, 60_000), waitOf(true, 3_000), waitOf(true, 15_000), waitOf(true, 60_000)];
+  expect(await Promise.all(waits)).toEqual([2_000, 2_000, 5_000, 10_000]);
+});
+
 it('a nested transaction of Knex can be ended by hand, or left open', async () => {
   const orm = await setUp('Knex', 'postgres');
   const tenant = await orm.joined(async (trx) => {
@@ -140,111 +176,8 @@ it('a nested read of an ORM takes no lock on MariaDB', async () => {
   expect(locked).toEqual([{ n: 0 }]);
 });
 
-it('on MariaDB, a nested query that an update has followed locks exclusively from then on', async () => {
-  const orm = await setUp('Kysely', 'mysql', { lockTimeoutMs: 1_999 });
-  const isShared = () => orm.elsewhere('SELECT n FROM counter LOCK IN SHARE MODE NOWAIT').then(Boolean, () => false);
-  const readAndUpdate = async (inner) => {
-    const shared = await orm.query(inner, 'SELECT n FROM counter').then(isShared);
-    await orm.query(inner, 'UPDATE counter SET n = n + 1');
-    return shared;
-  };
-  const run = () => orm.joined((on) => steps.count(orm, on).then(() => orm.nest(on, readAndUpdate)));
-  expect([await run(), await run()]).toEqual([true, false]);
-});
-
 describe('what must precede the first query in PostgreSQL', () => {
-  const lock = 'LOCK TABLE authors IN SHARE ROW EXCLUSIVE MODE';
-  const inOrder = async (orm, on, texts) => {
-    for (const text of texts) await orm.query(on, text);
-  };
-  const repeatable = { isolation: 'repeatable read', lockTimeoutMs: 30_000 };
-
-  it.each([
-    ['Knex', repeatable, false, [lock]],
-    [
-      'Knex',
-      { prepare: false },
-      false,
-      ["SET LOCAL app.a = 'b'", 'SET TRANSACTION ISOLATION LEVEL REPEATABLE READ', lock],
-    ],
-    [
-      'TypeORM',
-      { ...repeatable, prepare: false },
-      true,
-      ['SET LOCAL search_path = public', "SET LOCAL app.b = 'c'", lock],
-    ],
-    ['Sequelize', repeatable, true, [`SET LOCAL app.c = 'd'; ${lock}; SELECT 1`]],
-    ['Prisma', repeatable, false, [lock]],
-    ['Kysely', repeatable, true, ["SET LOCAL app.d = 'e'", lock]],
-  ])('%s %j sees what committed before its table lock; nested: %s', async (name, options, isNested, texts) => {
-    const orm = await setUp(name, 'postgres', options);
-    const begun = [gate(), gate()];
-    const book = async (on, i) => {
-      await inOrder(orm, on, texts);
-      if ((await steps.count(orm, on)) === 0) await orm.insert(on, `booking ${i}`);
-    };
-    const run = (own, i) =>
-      orm.joined(async (on) => {
-        await (own.pass(), Promise.all(begun));
-        await (isNested ? orm.nest(on, (inner) => book(inner, i)) : book(on, i));
-      });
-    await Promise.all(begun.map(run));
-    expect(await orm.ids()).toHaveLength(1);
-  });
-
-  it.each([{}, { prepare: false }])(
-    'SET TRANSACTION works with %j, and the branch keeps its limits and marker',
-    async (options) => {
-      const orm = await setUp('Knex', 'postgres', options);
-      const names = ['transaction_isolation', 'transaction_read_only', 'lock_timeout', 'statement_timeout', 'role'];
-      const after = (...texts) =>
-        orm.joined(async (on) => {
-          await inOrder(orm, on, texts);
-          const [{ shown }] = await orm.query(
-            on,
-            `SELECT ARRAY[${names.map((name) => `current_setting('${name}')`)}] AS shown`,
-          );
-          return shown.map((value) => (/^[1-9]/.test(value) ? 'limit' : value)).join();
-        });
-      expect(await after('SET LOCAL ROLE pg_monitor', 'SET TRANSACTION ISOLATION LEVEL SERIALIZABLE')).toBe(
-        'serializable,off,limit,limit,pg_monitor',
-      );
-      expect(await after('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE, READ ONLY, DEFERRABLE')).toBe(
-        'serializable,on,limit,limit,none',
-      );
-      const readOnly = ['SET TRANSACTION READ ONLY', 'SET LOCAL transaction_read_only = on'];
-      expect(await after("SET LOCAL transaction_isolation = 'repeatable read'", ...readOnly)).toBe(
-        'repeatable read,on,limit,limit,none',
-      );
-      expect(await after(readOnly[0], 'SET TRANSACTION ISOLATION LEVEL SERIALIZABLE')).toBe(
-        'serializable,on,limit,limit,none',
-      );
-      await expect(after('SELECT 1', 'SET TRANSACTION ISOLATION LEVEL SERIALIZABLE')).rejects.toThrow('after a query');
-    },
-  );
-
-  it('a late marker still decides the branch of a lost client', async () => {
-    const { pool } = await setUp('Knex', 'postgres');
-    const [db, billing] = [
-      await open(':memory:'),
-      postgres(pool, { name: 'billing', isolation: 'serializable', prepare: false }),
-    ];
-    onTestFinished(() => db.close());
-    for (const ending of ['commit', 'rollback'])
-      await leaveUndecided(db, billing, ending, ending, (sql) => sql.query(lock));
-    await db.participants.recover(billing);
-    expect(await db.getMany(['commit', 'rollback'])).toEqual([true, undefined]);
-  });
-
-  it('the snapshot is that of the first query, or an imported one', async () => {
-    const orm = await setUp('Knex', 'postgres', repeatable);
-    const exporter = await orm.outside.transaction({ isolationLevel: 'repeatable read' });
-    const [{ id }] = await orm.query(exporter, 'SELECT pg_export_snapshot() AS id');
-    const count = (first) => orm.joined((on) => first(on).then(() => steps.count(orm, on)));
-    expect(await count(() => orm.elsewhere("INSERT INTO authors (id) VALUES ('a')"))).toBe(1);
-    expect(await count((on) => orm.query(on, `SET TRANSACTION SNAPSHOT '${id}'`))).toBe(0);
-    await exporter.commit();
-  });
+  testFirstQuery(setUp);
 });
 
 describe.each(['postgres', 'mysql'])('on %s', (dialect) => {
@@ -309,20 +242,58 @@ describe.each(['postgres', 'mysql'])('on %s', (dialect) => {
     expect(await second(sharing, 'readNews')).toBe(0);
   });
 
-  it('a session lock that guards a write ends with the branch, or its release is refused', async () => {
+  it('a session lock that guards a write ends with the branch', async () => {
     const orm = await setUp('Kysely', dialect);
-    const [lock, unlockAll, locks] =
+    const locks =
       dialect === 'mysql'
-        ? ["GET_LOCK('a', 0)", 'RELEASE_ALL_LOCKS()', "SELECT 1 FROM counter WHERE NOT IS_FREE_LOCK('a')"]
-        : ['pg_advisory_lock(1)', 'pg_advisory_unlock_all()', "SELECT FROM pg_locks WHERE locktype = 'advisory'"];
+        ? "SELECT 1 FROM counter WHERE NOT IS_FREE_LOCK('a')"
+        : "SELECT FROM pg_locks WHERE locktype = 'advisory'";
     expect(await orm.joined((on) => steps.insertUnderLock(orm, on, 'a'))).toBe(true);
     await eventually('the lock is free', async () => (await orm.elsewhere(locks)).length === 0);
-    const releaseAll = async (on) => {
-      await orm.query(on, `SELECT ${lock}`).then(() => orm.insert(on, 'b'));
-      await orm.query(on, `SELECT ${unlockAll}`).catch(ignore);
+  });
+
+  it('a nested transaction can release the lock of its own write', async () => {
+    const orm = await setUp('Kysely', dialect);
+    const [lock, unlock] =
+      dialect === 'mysql'
+        ? ["GET_LOCK('a', 0)", "RELEASE_LOCK('a')"]
+        : ['pg_advisory_lock(1)', 'pg_advisory_unlock(1)'];
+    const write = async (inner, id) => {
+      await orm.query(inner, `SELECT ${lock}`).then(() => orm.insert(inner, id));
+      await orm.query(inner, `SELECT ${unlock}`);
+      if (id === 'b') await fail();
     };
-    await expect(orm.joined(releaseAll)).rejects.toThrow('session lock');
-    expect(await orm.ids()).toEqual(['a']);
+    await orm.joined(async (on) => {
+      for (const id of ['a', 'b', 'c']) await orm.nest(on, (inner) => write(inner, id)).catch(ignore);
+    });
+    expect(await orm.ids()).toEqual(['a', 'c']);
+  });
+
+  it('an awaited statement on the same table runs if the nested transaction cannot affect it', async () => {
+    const orm = await setUp('Drizzle', dialect, { isHurried: true, isolation: 'repeatable read' });
+    const run = (own, beside, after = 'SELECT 1') =>
+      orm
+        .joined((on) =>
+          orm.nest(on, async (inner) => {
+            await orm.query(inner, own).then(() => orm.query(on, beside));
+            await orm.query(inner, after);
+          }),
+        )
+        .then(
+          () => 'ran',
+          ({ message, cause }) => (/overlaps with/.test(cause?.message ?? message) ? 'refused' : message),
+        );
+    const [read, update, insert] = [
+      'SELECT n FROM counter',
+      'UPDATE counter SET n = 1',
+      'INSERT INTO counter VALUES (2)',
+    ];
+    expect(await run(`${read} FOR UPDATE`, read, update)).toBe('ran');
+    expect(await run(update, insert)).toBe('ran');
+    expect(await run(update, 'SELECT abs(1)', read)).toBe('ran');
+    expect(await run(read, update)).toBe('ran');
+    expect(await run(read, update, read)).toBe('refused');
+    expect(await run(`${read} FOR UPDATE`, update)).toBe('refused');
   });
 
   it('Knex cancels at its timeout, and settles executionPromise with the transaction', async () => {
@@ -399,7 +370,7 @@ it('a nested transaction of Prisma that hides an error ends the whole transactio
   expect(await orm.ids()).toEqual([]);
 });
 
-it('roles and temporary tables end with a nested transaction, and a setting that cannot is refused', async () => {
+it('roles, settings and temporary tables end with a nested transaction', async () => {
   const orm = await setUp('Kysely', 'postgres', { prepare: false });
   const after = (text) =>
     orm.joined(async (on) => {
@@ -416,9 +387,73 @@ it('roles and temporary tables end with a nested transaction, and a setting that
     'set local "app"."tenant" to x',
     "DO $$ BEGIN PERFORM set_config('app.tenant', now()::text, true); END $$",
     "SELECT 'set_config(a)'",
+    "SELECT set_config('app.' || 'tenant', 'x', true)",
+    "SELECT set_config(name, 'pg_monitor', true) FROM unnest(ARRAY['role']) AS name",
   ])
     expect(await after(text)).toEqual([{ current_user: 'postgres', scratch: null, tenant: 'outer' }]);
-  await expect(after("SELECT set_config('app.' || 'tenant', 'x', true)")).rejects.toThrow('computed name');
+});
+
+it('a session setting outlives its nested transaction, whatever expression gives its value', async () => {
+  const orm = await setUp('Knex', 'postgres');
+  const after = await orm.joined(async (trx) => {
+    await trx.transaction((inner) => inner.raw("SELECT set_config('app.kept', concat('a', ')'), false)"));
+    return orm.query(trx, "SELECT current_setting('app.kept') AS value");
+  });
+  expect(after).toEqual([{ value: 'a)' }]);
+});
+
+it.each(['Prisma', 'Drizzle'])(
+  'a setting whose name a trigger computes ends with its transaction of %s',
+  async (name) => {
+    const orm = await setUp(name, 'postgres', { lockTimeoutMs: 1_998 });
+    await orm.elsewhere(`
+    CREATE FUNCTION claim() RETURNS trigger LANGUAGE plpgsql
+      AS $$ BEGIN PERFORM set_config('claim.' || NEW.id, 'x', true); RETURN NEW; END $$;
+    CREATE TABLE claims (id text, seen text DEFAULT current_setting('claim.a', true));
+    CREATE TRIGGER claim AFTER INSERT ON claims FOR EACH ROW EXECUTE FUNCTION claim()`);
+    onTestFinished(() => orm.elsewhere('DROP TABLE claims; DROP FUNCTION claim'));
+    let runs = 0;
+    const after = (text) =>
+      orm.joined(async (on) => {
+        runs++;
+        await orm.nest(on, (inner) => orm.query(inner, "INSERT INTO claims (id) VALUES ('a')"));
+        return orm.query(on, text);
+      });
+    expect([await after('SELECT n FROM counter'), runs]).toEqual([[{ n: 0 }], 1]);
+    const insert = "INSERT INTO claims (id) VALUES ('b') RETURNING seen";
+    expect([await after(insert), await after(insert), runs]).toEqual([[{ seen: '' }], [{ seen: '' }], 4]);
+    await expect(
+      after("SELECT current_setting('claim.' || id, true) FROM claims").catch(
+        ({ cause, message }) => `${message} ${cause?.message}`,
+      ),
+    ).resolves.toContain('computed name');
+  },
+);
+
+it('PostgreSQL keeps every kind of session lock until the commit, if all are released at once', async () => {
+  const orm = await setUp('Kysely', 'postgres');
+  const calls = ['(-5000000000)', '(-1, 2)', '_shared(3)', '_shared(4, 5)'];
+  const held = () =>
+    orm.elsewhere("SELECT classid, objid, objsubid, mode FROM pg_locks WHERE locktype = 'advisory' ORDER BY 1, 2");
+  const [before, after] = await orm.joined(async (on) => {
+    await orm.query(on, `SELECT ${calls.map((call) => `pg_advisory_lock${call}`)}`).then(() => orm.insert(on, 'a'));
+    return [await held(), await orm.query(on, 'SELECT pg_advisory_unlock_all()').then(held)];
+  });
+  expect([before.length, after]).toEqual([4, before]);
+  await eventually('the locks are free', async () => (await held()).length === 0);
+});
+
+it.each([
+  ['postgres', 'pg_advisory_lock(1)', 'pg_advisory_unlock(1)'],
+  ['mysql', "GET_LOCK('a', 0)", 'RELEASE_ALL_LOCKS()'],
+])('on %s, a release that would expose an earlier write is refused', async (dialect, lock, unlock) => {
+  const orm = await setUp('Kysely', dialect);
+  const work = async (on) => {
+    await orm.query(on, `SELECT ${lock}`).then(() => orm.insert(on, 'a'));
+    await orm.nest(on, (inner) => orm.query(inner, `SELECT ${unlock}`)).catch(ignore);
+  };
+  await expect(orm.joined(work)).rejects.toThrow('session lock');
+  expect(await orm.ids()).toEqual([]);
 });
 
 it('a constraint stays deferred across a nested transaction', async () => {

@@ -12,6 +12,10 @@ import { orms, poolUsers } from './orms.ts';
 
 class Declined extends Error {}
 
+export const gate = () => {
+  let pass;
+  return Object.assign(new Promise((resolve) => (pass = resolve)), { pass });
+};
 const countOf = async (orm, on, from) => Number((await orm.query(on, `SELECT count(*) AS n FROM ${from}`))[0].n);
 const settings =
   "concat(current_setting('app.tenant', true), '/', current_setting('app.user', true), '/', current_setting('timezone') = 'Asia/Tokyo')";
@@ -76,6 +80,7 @@ export const steps = {
   },
   setLocal: (orm, on, id) => orm.query(on, `SET LOCAL app.tenant = '${id}'`).then(() => {}),
   setConfig: (orm, on) => orm.query(on, "SELECT set_config('TimeZone', 'Asia/Tokyo', true)"),
+  setComputed: (orm, on, id) => orm.query(on, `SELECT set_config('app.' || 'tenant', '${id}', true)`),
   setInFunction: (orm, on, id) => orm.query(on, `SELECT become('${id}')`),
   readSettings: (orm, on) => orm.query(on, `SELECT ${settings} AS settings`),
   /** The foreign key is violated when the nested transaction commits, but not at the end. */
@@ -103,7 +108,7 @@ function programs(name, dialect) {
     'insert',
     'increment',
     ...(isPool ? [] : ['insertOutside', 'countOutside']),
-    ...ifPostgres('setLocal', 'setConfig', 'setInFunction', 'readSettings'),
+    ...ifPostgres('setLocal', 'setConfig', 'setComputed', 'setInFunction', 'readSettings'),
   );
   // Most of these end an ORM's own transaction, and the rest of the program with it.
   const failing = fc.constantFrom('duplicate', 'duplicate', 'caughtDuplicate', ...ifPostgres('breakDeferred'));
@@ -129,7 +134,12 @@ const indirectPrograms = fc.tuple(
   fc.constantFrom(...Object.keys(steps).filter((step) => /^readNewsIn|Beside$|Lock$/.test(step))),
 );
 
-const settingOf = { setLocal: 'app.tenant', setConfig: 'timezone', setInFunction: 'app.user' };
+const settingOf = {
+  setLocal: 'app.tenant',
+  setComputed: 'app.tenant',
+  setConfig: 'timezone',
+  setInFunction: 'app.user',
+};
 let savepoints = 0;
 
 /** Sequelize 6 confuses the savepoints of a transaction and its children, so a rollback can keep rows. */

@@ -68,7 +68,7 @@ export function useOrms() {
     const begin = participant.begin.bind(participant);
     if (isHurried)
       participant.begin = (branch, context) =>
-        begin(branch, { ...context, after: (delayMs, action) => context.after(delayMs / 20, action) });
+        begin(branch, { ...context, after: (delayMs, action) => context.after(Math.min(delayMs / 20, 100), action) });
     const own = { dialect, login: loginOf(dialect), pool, participant };
     const orm = { ...own, ...(await orms[name](own, ormOptions)) };
     closers.push(() => orm.close?.());
