@@ -70,7 +70,8 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
     let token: unknown;
     /** A failure that has undone calls which had succeeded. */
     let loss: { readonly error: unknown } | undefined;
-    let [running, hasEnded] = [0, false];
+    let [running, hasEnded, isPosting] = [0, false, false];
+    const awaited = (): Branch['awaited'] => (isPosting ? this : undefined);
     let turn: Promise<unknown> = Promise.resolve();
     const send = async (action: 'try' | 'call' | 'prepare', payload?: Payload): Promise<Result> => {
       if (loss !== undefined) throw loss.error;
@@ -89,6 +90,7 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
           token,
           ...(action === 'call' && { timeoutMs: Math.ceil(context.remainingMs()) }),
         };
+        isPosting = true;
         const answer = await this.#post(action, body, action === 'call' ? 'open' : 'tried', context.signal);
         [state, token] = [action === 'call' ? 'open' : 'reserved', answer['token']];
         if (action !== 'call') noteSuccess(this);
@@ -98,6 +100,8 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
         state = action === 'call' && error instanceof TryRefused ? 'unused' : 'failed';
         if (error instanceof DtpError && error.code === 'conflict') context.retry(error);
         throw error;
+      } finally {
+        isPosting = false;
       }
     };
     const inTurn = async (action: 'try' | 'call', payload: Payload): Promise<Result> => {
@@ -109,6 +113,9 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
     };
     return Promise.resolve({
       handle: { try: (payload) => inTurn('try', payload), call: (payload) => inTurn('call', payload) },
+      get awaited() {
+        return awaited();
+      },
       endWork: () => {
         hasEnded = true;
         if (running > 0) throw missingAwait(this.name, 'a request');

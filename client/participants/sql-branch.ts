@@ -71,6 +71,10 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
     return this.#driver.isTransient(error);
   }
 
+  get awaited(): Branch['awaited'] {
+    return this.#running > 0 || this.#state === 'uncertain' ? this.#owner : undefined;
+  }
+
   /** Whether a prepared branch occupies its connection until it is finished, as in MySQL. */
   get isAttached(): boolean {
     return this.#connection.detach !== undefined;

@@ -20,7 +20,7 @@ import { messageOf } from '../../wire/message-of.ts';
 import type { Handle } from '../handle.ts';
 import { contextOf, hooksAfter } from './branch-context.ts';
 import { newBranchName, parseBranchName } from './branch-name.ts';
-import { noteConnectionError } from './lost-connection.ts';
+import { noteConnectionError, noteSilence } from './lost-connection.ts';
 import { missingAwait, outcomeOf, participantError, usedTooLate } from './participant.ts';
 import type { Branch, CommitHooks, Decision, Participant } from './participant.ts';
 import { decisionOf, type BranchRecord } from './records.ts';
@@ -52,9 +52,9 @@ export class DecidingBranch {
     this.#router = routerOf(db);
     this.#attempt = attempt;
     this.#registration = register(db, participant);
-    const hooks = hooksAfter(attempt, this.#router.environment, () => this.#abandon());
+    const hooks = hooksAfter(attempt, this.#router.environment, (outcome) => this.#abandon(outcome));
     this.handle = this.#begin(hasOtherBranches, hooks);
-    this.handle.catch((error: unknown) => this.fail(noteConnectionError(error, participant)));
+    this.handle.catch((error: unknown) => this.fail(noteConnectionError(error)));
   }
 
   /** The transaction cannot commit any more, even if its function catches the error. */
@@ -166,8 +166,9 @@ export class DecidingBranch {
     return undefined;
   }
 
-  async #abandon(): Promise<void> {
+  async #abandon(outcome: Outcome): Promise<void> {
     if (this.#begun === null || this.#stage === 'deciding') return;
+    noteSilence(outcome, this.#begun.branch);
     await this.#finish(this.#begun.branch, 'rollback');
     // The answer to the hold may have been lost.
     if (this.#stage === 'holding' && this.#attempt.wasCutShort) this.#registration.recovery.takeOver(this.#begun.name);

@@ -9,7 +9,7 @@ import type { Handle } from '../handle.ts';
 import type { QueueName } from '../queue/queue.ts';
 import { contextOf, hooksAfter } from './branch-context.ts';
 import { newBranchName } from './branch-name.ts';
-import { noteConnectionError } from './lost-connection.ts';
+import { noteConnectionError, noteSilence } from './lost-connection.ts';
 import { missingAwait, participantError, usedTooLate } from './participant.ts';
 import type { Branch, BranchContext, CommitHooks, Decision, Ending, Participant } from './participant.ts';
 import type { BranchRecord } from './records.ts';
@@ -58,7 +58,7 @@ export class JoinedBranch {
     this.#hooks = hooksAfter(attempt, this.#router.environment, (outcome) => this.#conclude(outcome));
     this.#beginning = this.#begin(hasOtherBranches);
     this.handle = this.#beginning.then(({ branch }) => branch.handle);
-    this.handle.catch((error: unknown) => (this.#failure = { error: noteConnectionError(error, participant) }));
+    this.handle.catch((error: unknown) => (this.#failure = { error: noteConnectionError(error) }));
   }
 
   /** A failed join fails the transaction even if the function caught the error. */
@@ -150,6 +150,7 @@ export class JoinedBranch {
     // A `begin` that is still running sees the aborted signal and releases its own branch.
     if (this.#begun === null) return;
     const { name, branch, opened } = this.#begun;
+    noteSilence(outcome, branch);
     assert(!this.#isInCommit || this.#preparing !== null, 'a decision for a branch that was not prepared');
     const { cleanup, recovery, spares } = this.#registration;
     if (outcome.kind === 'committed' && this.#spare !== null) {

@@ -2,7 +2,9 @@
  * Recognizes the errors that can mean that a joined database is unavailable. The application gets the driver's own error, and the same
  * codes from another service are an ordinary failure of a job.
  */
-import type { Participant } from './participant.ts';
+import type { Outcome } from '../../transaction/attempt.ts';
+import { DtpError } from '../../wire/errors.ts';
+import type { Branch, Participant } from './participant.ts';
 import { noteUnanswered } from './suspects.ts';
 
 const socketCodes = /^(ECONN(REFUSED|RESET|ABORTED)|EPIPE|ETIMEDOUT|E(HOST|NET)UNREACH|ENOTFOUND|EAI_AGAIN|ENOENT)$/;
@@ -13,14 +15,18 @@ const driverCodes =
 const messages = /^Connection terminated|^Client has encountered a connection error|connection is in closed state$/;
 const mongoNames = /^Mongo(Network(Timeout)?|ServerSelection)Error$/;
 
-/** A server or this process lacks resources, a replica is not ready, or a file is locked. */
-const busyCodes = [
-  /^(53\w{3}|E[MN]FILE|EADDRNOTAVAIL|SQLITE_BUSY\w*|PROTOCOL_SEQUENCE_TIMEOUT)$/,
-  /^ER_(TOO_MANY_USER_CONNECTIONS|USER_LIMIT_REACHED|CANT_CREATE_THREAD|OUT_OF_RESOURCES|UNKNOWN_COM_ERROR|SERVER_OFFLINE_MODE)$/,
+/** The server has refused the login, the database or a setting, or one side has refused the other's TLS. */
+const refusalCodes = [
+  /^(28\w{3}|3D000|42\w{3}|22023|55000|SQLITE_(CANTOPEN|NOTADB|CORRUPT|PERM|READONLY)\w*)$/,
+  /^ER_(\w*(ACCESS_DENIED|PASSWORD|AUTH)\w*|BAD_DB_ERROR|HOST_NOT_PRIVILEGED|ACCOUNT_HAS_BEEN_LOCKED|SECURE_TRANSPORT_REQUIRED)$/,
+  /CERT|^UNABLE_TO_VERIFY_LEAF_SIGNATURE$|^HANDSHAKE_NO_SSL_SUPPORT$/,
 ];
-const busyMessages = /^timeout expired$|^database is locked$/;
-/** PgBouncer gives all its errors the code 08P01. These are the ones that do not pass by themselves. */
-const poolerRefusals = /no such (database|user)|authentication failed|does not exist|login rejected|not allowed$/i;
+/** PgBouncer gives all its errors the code 08P01, and the drivers give some of theirs none. */
+const refusalMessages = [
+  /no such (database|user)|does not exist|unable to open database/i,
+  /authentication failed|access denied|login rejected|not allowed$|^SASL/i,
+  /certificate|SSL required|support SSL/i,
+];
 
 const codeOf = (error: Error): string => String((error as { code?: unknown }).code);
 
@@ -31,16 +37,23 @@ function isLostConnection(error: Error): boolean {
   );
 }
 
-/** Call it with each error of a participant's connection. Returns the error. */
-export function noteConnectionError<E>(error: E, participant: Pick<Participant, 'pending'>): E {
+/** Call it with each error of a participant's connection, without the participant if the job has sent nothing yet. Returns the error. */
+export function noteConnectionError<E>(error: E, participant?: Pick<Participant, 'pending'>): E {
   return error instanceof Error && isLostConnection(error) ? noteUnanswered(error, participant) : error;
 }
 
-/** Whether a failure to connect means that the server is down, starting or full. A wrong database, login or certificate does not. */
+/** Call it as soon as an attempt has its outcome. The participant may have let the transaction's deadline pass. */
+export function noteSilence(outcome: Outcome, { awaited }: Branch): void {
+  if (outcome.kind !== 'failed' || awaited === undefined) return;
+  const { error } = outcome;
+  if (error instanceof DtpError && error.code === 'deadline-exceeded') noteUnanswered(error, awaited);
+}
+
+/** Takes a failure to connect. Proxies and hosted servers have their own errors for an outage, so only known refusals are not one. */
 export function isServerUnavailable(error: unknown): boolean {
-  if (!(error instanceof Error)) return false;
-  if (codeOf(error) === '08P01') return !poolerRefusals.test(error.message);
+  if (!(error instanceof Error)) return true;
   return (
-    isLostConnection(error) || busyCodes.some((codes) => codes.test(codeOf(error))) || busyMessages.test(error.message)
+    !refusalCodes.some((codes) => codes.test(codeOf(error))) &&
+    !refusalMessages.some((messages) => messages.test(error.message))
   );
 }

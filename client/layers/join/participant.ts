@@ -83,6 +83,8 @@ export interface Branch<Handle = unknown> {
   readonly session?: string | undefined;
   /** What `isCopy` and `outcome` need to tell the system in which the branch began from its copies. */
   readonly instance?: string | undefined;
+  /** @internal The participant, while it owes the branch an answer. It can be another object than the one that was joined. */
+  readonly awaited?: Pick<Participant, 'pending'> | undefined;
   /** Of a deciding branch: whether the transaction should run again after this error of its function or of `finish`. */
   isTransient?(error: unknown): boolean;
   /** Called when the transaction's function has returned. Refuse further work, and throw if some is still running. */

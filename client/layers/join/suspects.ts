@@ -1,43 +1,46 @@
 /**
- * A lost connection or a gateway's error can mean that a participant is down, or that one job's request is at fault. The error does not
- * say which, so the participant is asked whether it is up, and the job is compared with the others that use it.
+ * A lost connection, a gateway's error or silence can mean that a participant is down, or that one job's request is at fault. The error
+ * does not say which, so the participant is asked whether it is up, and the job is compared with the others that use it.
  */
 import type { Participant } from './participant.ts';
 
 type Probed = Pick<Participant, 'pending'>;
 
+/** Orders the events of this process. The workers that share a participant can have different clocks. */
+export type Moment = number;
+
+let moments = 0;
+export const nextMoment = (): Moment => ++moments;
+
 export interface Inquiry {
   /** Identifies the job or step in all its attempts. */
   readonly job: string;
-  /** Whether its previous failure seemed to be its own too. */
-  readonly wasSuspected: boolean;
+  /** The start of the attempt, which may have failed in several transactions. */
+  readonly beganAt: Moment;
+  /** When a job of this worker last succeeded after such failures. That proves an outage, so the earlier failures say nothing. */
+  readonly recoveredAt: Moment;
   readonly nowMs: number;
   readonly sleep: (ms: number) => { readonly elapsed: Promise<void>; readonly wake: () => void };
 }
 
 interface Failing {
   readonly error: object;
-  readonly firstMs: number;
+  /** The job has been failing from then until its last failure. */
+  readonly since: Moment;
+  readonly until: Moment;
   readonly lastMs: number;
-  /** The participant's number of successes at the job's first failure, and at its last. */
-  readonly firstSuccesses: number;
-  readonly lastSuccesses: number;
-  /** The job is known to be at fault, so its failures say nothing about the participant. */
-  isAtFault: boolean;
 }
 
 const probeMs = 2_000;
 /** Longer than the default pause between two retries. */
 const rememberMs = 360_000;
 const rememberedMax = 1_000;
-/** Several bad requests and no good one look like an outage. If the participant answers all the while, that ends after this time. */
-const doubtMsMax = 3_600_000;
 /** Where applications and ORMs keep the error that they wrap. */
 const wrapperFields = ['cause', 'driverError', 'original', 'previous'];
 const wrappersMax = 4;
 
 class Suspects {
-  successes = 0;
+  succeededAt: Moment = 0;
   readonly #participant: Probed;
   /** By job, in the order of their last failures. */
   readonly #failing = new Map<string, Failing>();
@@ -47,28 +50,32 @@ class Suspects {
     this.#participant = participant;
   }
 
-  async isAtFault(error: object, { job, wasSuspected, nowMs, sleep }: Inquiry): Promise<boolean> {
-    const own = this.#record(job, error, nowMs);
-    const isUp = await (this.#probe ??= this.#answers(sleep).finally(() => (this.#probe = undefined)));
+  /**
+   * It is an outage if several jobs have failed since the last success. If all of them were failing before it too, the participant has
+   * served another job meanwhile, so each is at fault.
+   */
+  async isAtFault(error: object, inquiry: Inquiry): Promise<boolean> {
+    const own = this.#record(error, inquiry);
+    const isUp = await (this.#probe ??= this.#answers(inquiry.sleep).finally(() => (this.#probe = undefined)));
     if (!isUp) return false;
     // The jobs of a batch share their error.
-    const failsToo = (other: Failing): boolean =>
-      other.error !== error && !other.isAtFault && other.lastSuccesses === this.successes;
-    const isAtFault =
-      own.firstSuccesses < this.successes ||
-      nowMs - own.firstMs > doubtMsMax ||
-      ![...this.#failing.values()].some(failsToo);
-    own.isAtFault = isAtFault && wasSuspected;
-    return isAtFault;
+    const others = [...this.#failing.values()].filter(
+      (other) => other.error !== error && other.until > this.succeededAt,
+    );
+    return others.length === 0 || [own, ...others].every(({ since }) => since < this.succeededAt);
   }
 
-  #record(job: string, error: object, nowMs: number): Failing {
+  forget(error: object): void {
+    for (const [job, failing] of this.#failing) if (failing.error === error) this.#failing.delete(job);
+  }
+
+  #record(error: object, { job, beganAt, recoveredAt, nowMs }: Inquiry): Failing {
     for (const [each, { lastMs }] of this.#failing) {
       if (nowMs - lastMs < rememberMs && this.#failing.size <= rememberedMax) break;
       this.#failing.delete(each);
     }
-    const { firstMs = nowMs, firstSuccesses = this.successes, isAtFault = false } = this.#failing.get(job) ?? {};
-    const failing = { error, firstMs, lastMs: nowMs, firstSuccesses, lastSuccesses: this.successes, isAtFault };
+    const since = Math.max(this.#failing.get(job)?.since ?? beganAt, recoveredAt);
+    const failing = { error, since, until: nextMoment(), lastMs: nowMs };
     this.#failing.delete(job);
     this.#failing.set(job, failing);
     return failing;
@@ -88,19 +95,28 @@ class Suspects {
 }
 
 const byParticipant = new WeakMap<Probed, Suspects>();
-const byError = new WeakMap<object, Suspects>();
+const byError = new WeakMap<object, Suspects | undefined>();
 
-/** Marks an error that is due either to an outage of the participant or to the request. Returns the error. */
-export function noteUnanswered<E extends object>(error: E, participant: Probed): E {
+function suspectsOf(participant: Probed): Suspects {
   if (!byParticipant.has(participant)) byParticipant.set(participant, new Suspects(participant));
-  byError.set(error, byParticipant.get(participant) as Suspects);
+  return byParticipant.get(participant) as Suspects;
+}
+
+/** Marks an error that is due to an outage, or else to the request that the given participant has received. Returns the error. */
+export function noteUnanswered<E extends object>(error: E, participant?: Probed): E {
+  byError.set(error, participant && suspectsOf(participant));
   return error;
+}
+
+/** Call it with the last error of a job that is not retried any more. Its failure must not excuse those of the next job. */
+export function noteGivenUp(error: unknown): void {
+  const marked = unansweredIn(error);
+  if (marked !== undefined) byError.get(marked)?.forget(marked);
 }
 
 /** Call it when the participant has done the work of a transaction. */
 export function noteSuccess(participant: Probed): void {
-  const suspects = byParticipant.get(participant);
-  if (suspects !== undefined) suspects.successes++;
+  suspectsOf(participant).succeededAt = nextMoment();
 }
 
 /** The marked error that this one is or wraps. */
@@ -118,5 +134,5 @@ export function unansweredIn(error: unknown, wrappers = 0): object | undefined {
 /** Whether the participant seems to fail only for this job. False for an error that is not marked. Never rejects. */
 export async function isSpecificToJob(error: unknown, inquiry: Inquiry): Promise<boolean> {
   const marked = unansweredIn(error);
-  return marked !== undefined && (byError.get(marked) as Suspects).isAtFault(marked, inquiry);
+  return marked !== undefined && (await byError.get(marked)?.isAtFault(marked, inquiry)) === true;
 }

@@ -6,14 +6,13 @@ import { DtpError } from '../../wire/errors.ts';
 import { decodeValue, encodeValue } from '../../wire/values/values.ts';
 import { withPredictedResults } from '../calls/results.ts';
 import type { Handle } from '../handle.ts';
-import { unansweredIn } from '../join/suspects.ts';
 import { isTransient } from '../queue/worker/consumer.ts';
 import { applyEdits } from '../queue/producer/edits.ts';
 import { errorText } from '../queue/error-text.ts';
 import { isExhausted, type FailurePolicy } from '../queue/worker/failures.ts';
 import type { Job, JobRun, Unsuccessful } from '../queue/worker/job.ts';
 import { setOrigin } from '../queue/rows/origin.ts';
-import { isA, isRefusal } from '../queue/worker/outage.ts';
+import { isA } from '../queue/worker/outage.ts';
 import { RetryLater } from '../queue/queue.ts';
 import { attemptsOf } from '../queue/rows/rows.ts';
 import { workOptionNames, type SchemaWorkOptions, type Worker } from '../queue/worker/work-options.ts';
@@ -101,8 +100,7 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
     completion = committed;
     // The action may have had effects before this call, so it must not be given up because the cluster did not commit.
     committed.catch((error: unknown) => {
-      const mayBeOwn = isRefusal(error) || unansweredIn(error) !== undefined;
-      if (isA(error, DtpError) && isTransient(error) && !(error.definite && mayBeOwn)) run.postponeOnError();
+      if (isA(error, DtpError) && isTransient(error)) run.postponeOnError(error.definite ? error : undefined);
     });
     return committed;
   };

@@ -2,7 +2,7 @@
 import assert from 'node:assert';
 import type { Timer } from '../../wire/environment.ts';
 import { decodeValue } from '../../wire/values/values.ts';
-import { Wakeup } from '../queue/worker/consumer.ts';
+import { Wakeup, type Consumer } from '../queue/worker/consumer.ts';
 import { leaseLost } from '../queue/worker/lease.ts';
 import type { Transaction } from '../transaction.ts';
 import { endRun, storedNamesMax } from './ending.ts';
@@ -37,6 +37,17 @@ const watchAfterMs = 20;
 const refreshMs = 1_000;
 /** A failed run makes at most this many further attempts at a step whose outcome it does not know. */
 const settlingAttemptsMax = 10;
+
+const warningsMax = 20;
+const skippedCleanupText =
+  'a run has ended while another branch was unfinished, so any wf.cleanup that follows in that branch was skipped. ' +
+  'Set the option stopBranches to true to run it, or to false if no such branch needs it.';
+
+export function warn({ definition, warnings }: Host, { router }: Consumer, text: string): void {
+  if (warnings.has(text) || warnings.size >= warningsMax) return;
+  warnings.add(text);
+  router.environment.warn?.(`Workflow ${definition.name}: ${text}`);
+}
 
 export const isOutside = ({ fn, kind }: Pending): boolean => fn !== undefined && kind !== 'transaction';
 
@@ -118,12 +129,20 @@ export class Activation {
     if (outcome?.kind === 'failed' && log.cancelEvent.kind === 'stop' && this.#replay.hasBranchesToStop)
       return log.commit(log.cancelEvent, () => ({ end: { begun: [...this.#begun] } }));
     if (outcome === undefined || open.length > 0) return this.#execute(open);
+    if (outcome.kind !== 'compensating' && this.#replay.hasBranchesToStop) this.#warnOfSkippedCleanup();
     if (outcome.kind !== 'failed')
       return (tx, run) => finish(tx, log, this.#host.definition, run, outcome, this.#replay.unsettled);
     return log.commit({ kind: 'compensate', name: '' }, () => ({
       end: { error: outcome.error, ...codeField(outcome) },
       run: { isCompensating: true },
     }));
+  }
+
+  /** Only a rejection would show whether the branch has a cleanup, but it would also run the branch's `catch` blocks. */
+  #warnOfSkippedCleanup(): void {
+    const { stopBranches, fn } = this.#host.definition;
+    if (stopBranches === undefined && String(fn).includes('cleanup'))
+      warn(this.#host, this.#log.consumer, skippedCleanupText);
   }
 
   /** Throws `reason` once no step is running. */

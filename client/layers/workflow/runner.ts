@@ -4,7 +4,6 @@ import { routerOf } from '../../router-of.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import type { Handle } from '../handle.ts';
 import { clockOf } from '../queue/clock.ts';
-import type { Consumer } from '../queue/worker/consumer.ts';
 import { errorText } from '../queue/error-text.ts';
 import type { FailurePolicy } from '../queue/worker/failures.ts';
 import type { Job, JobRun } from '../queue/worker/job.ts';
@@ -15,7 +14,7 @@ import type { Envelope } from '../queue/rows/rows.ts';
 import { graceMsOf, workOptionNames, type StopOptions, type WorkOptions } from '../queue/worker/work-options.ts';
 import { QueueWorker } from '../queue/worker/worker.ts';
 import type { Transaction } from '../transaction.ts';
-import { Activation, finish, isOutside, type Closing, type Host } from './activation.ts';
+import { Activation, finish, isOutside, warn, type Closing, type Host } from './activation.ts';
 import { accepts, begunBefore, leaseTagOf, mayHaveHiddenSteps, versionError } from './deployment.ts';
 import { cancelChildren } from './ending.ts';
 import { argumentOf, readInput } from './input.ts';
@@ -38,7 +37,6 @@ import { cancelledText, checkWorkflow, type Workflow } from './workflow.ts';
 /** A parked run waits for a deployment, and should continue soon after it. */
 const [parkMsMin, parkMsMax] = [100, 60_000];
 const stuckAfterPostponements = 5;
-const warningsMax = 20;
 
 export class WorkflowWorker extends QueueWorker<Message> {
   readonly #host: Host;
@@ -200,12 +198,6 @@ const unstorableInputText =
 const racingNameText = (label: string): string =>
   `parallel branches use the same name for ${label}, so timing decides which gets which id and idempotency key. ` +
   'After a restore they can be swapped. Give each step a unique name, for example by adding the id of its item.';
-
-function warn({ definition, warnings }: Host, { router }: Consumer, text: string): void {
-  if (warnings.has(text) || warnings.size >= warningsMax) return;
-  warnings.add(text);
-  router.environment.warn?.(`Workflow ${definition.name}: ${text}`);
-}
 
 function parked(tx: Transaction, rows: RunRows, run: Run, error: string, delayMs: number): Run {
   const dueAt = clockOf(rows.router).nowMs + Math.max(parkMsMin, delayMs);

@@ -4,11 +4,12 @@ import { hash } from 'node:crypto';
 import { tracingChannel } from 'node:diagnostics_channel';
 import { DtpError, type ErrorCode } from '../../wire/errors.ts';
 import { withPredictedResults } from '../calls/results.ts';
+import { nextMoment, noteGivenUp } from '../join/suspects.ts';
 import { isTransient, type Consumer } from '../queue/worker/consumer.ts';
 import { errorText } from '../queue/error-text.ts';
-import { roundsAfter, withOrigin, type HandlerScope } from '../queue/rows/handler-origin.ts';
+import { roundsAfter, warnIfAssumed, withOrigin, type HandlerScope } from '../queue/rows/handler-origin.ts';
 import { setOrigin } from '../queue/rows/origin.ts';
-import { allRounds, type RoundName, type Rounds } from '../queue/rows/rows.ts';
+import type { RoundName, Rounds } from '../queue/rows/rows.ts';
 import { attemptsUsedBy, codeOf, isA, isRefusal, looksLikeOutage, suspicionsAfter } from '../queue/worker/outage.ts';
 import { PermanentError, RetryLater } from '../queue/queue.ts';
 import { Superseded, type Change, type Changer, type Log } from './log.ts';
@@ -120,7 +121,9 @@ export class StepAttempt {
   readonly #settings: StepSettings;
   readonly #circumstances: Circumstances;
   readonly #earlier: OpenStep | undefined;
-  readonly #usedRounds: Set<RoundName>;
+  readonly #usedRounds = new Set<RoundName>();
+  #wasCutOff: boolean;
+  readonly #beganAt = nextMoment();
   readonly #record: { readonly startMs: number; readonly attempts: number };
   /** Node.js creates its signal on first use, which is the costly part. */
   readonly #controller = new AbortController();
@@ -129,7 +132,7 @@ export class StepAttempt {
 
   constructor(log: Log, step: Pending, settings: StepSettings, circumstances: Circumstances) {
     this.#circumstances = circumstances;
-    this.#usedRounds = new Set(circumstances.wasInterrupted ? allRounds : []);
+    this.#wasCutOff = circumstances.wasInterrupted;
     this.#log = log;
     this.#step = step;
     this.#settings = settings;
@@ -158,17 +161,22 @@ export class StepAttempt {
     };
     return this.#log.commit(step, change, {
       timeoutMs: step.timeoutMs,
-      around: (commit) => this.#inContext(commit),
+      around: (commit) => this.#inContext(commit).then((committed) => (this.#noteRecovery(), committed)),
       otherwise: (error) => this.#transactionFailure(error),
     });
+  }
+
+  #noteRecovery(): void {
+    const { attempts = 0, failures = 0 } = this.#earlier ?? {};
+    if (attempts > failures) this.#log.consumer.recoveredAt = nextMoment();
   }
 
   async #transactionFailure(error: unknown): Promise<Changer> {
     const { consumer, run } = this.#log;
     const kind = kindOf(error, this.#step);
     if (kind !== 'postponed') return this.#failure(error, kind);
-    const key = tokenOf(run, this.#step.label);
-    const suspicions = await suspicionsAfter(consumer, error, key, this.#earlier?.suspicions);
+    const attempt = { job: tokenOf(run, this.#step.label), beganAt: this.#beganAt };
+    const suspicions = await suspicionsAfter(consumer, error, attempt, this.#earlier?.suspicions);
     return this.#failure(error, attemptsUsedBy(suspicions) > 0 ? 'counted' : kind, suspicions);
   }
 
@@ -213,14 +221,17 @@ export class StepAttempt {
     const origin: HandlerScope = {
       router: rows.router,
       causeIn: (round) => `${context.idempotencyKey} ${this.#rounds[round] ?? 0}`,
-      onUse: (round) => void this.#usedRounds.add(round),
+      onUse: (round) => {
+        this.#usedRounds.add(round);
+        warnIfAssumed(log.consumer, this.#rounds, round);
+      },
     };
     slot.calls++;
     try {
       return await new Promise((resolve, reject) => {
         // It rejects first, because a step that returns on its signal has not done the work.
         this.#interrupt = (reason) => {
-          for (const round of allRounds) this.#usedRounds.add(round);
+          this.#wasCutOff = true;
           reject(reason as Error);
           controller.abort(reason);
         };
@@ -234,8 +245,7 @@ export class StepAttempt {
   }
 
   get #rounds(): Rounds {
-    const { deferrals = 0, messageRound = 0, usedRounds = [] } = this.#earlier ?? {};
-    return { round: deferrals, messageRound, usedRounds };
+    return { ...this.#earlier, round: this.#earlier?.deferrals ?? 0 };
   }
 
   #success(result: unknown): Change {
@@ -254,6 +264,7 @@ export class StepAttempt {
     const failures = (this.#earlier?.failures ?? 0) + (attemptsUsedBy(suspicions) || Number(kind === 'counted'));
     const maxAttempts = step.isUndo ? Infinity : (step.maxAttempts ?? this.#settings.maxAttempts);
     if (!step.isUndo && (kind === 'final' || (kind === 'counted' && failures >= maxAttempts))) {
+      noteGivenUp(thrown);
       // A refusal proves only that its own attempt has had no effect.
       const mayHaveEffect = kind !== 'final' || record.attempts > 1 || this.#wasInterrupted;
       return () => ({ end: endOf(step, { ...record, ...codeField(thrown) }, mayHaveEffect) });
@@ -281,7 +292,8 @@ export class StepAttempt {
   #retry(fields: Partial<OpenStep>, delayMs: number | undefined, isRetryLater = false): Changer {
     const { consumer } = this.#log;
     const step = this.#step;
-    const { round, ...rounds } = roundsAfter(this.#rounds, this.#usedRounds, isRetryLater);
+    const attempt = { usedRounds: [...this.#usedRounds], wasCutOff: this.#wasCutOff };
+    const { round, ...rounds } = roundsAfter(this.#rounds, attempt, isRetryLater);
     const record = {
       ...this.#earlier,
       ...nameFields(step),

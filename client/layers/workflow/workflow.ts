@@ -232,7 +232,7 @@ export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
     fn,
     cancellation,
     isolateRejections: flagOf('isolateRejections', options.isolateRejections),
-    stopBranches: flagOf('stopBranches', options.stopBranches),
+    ...(options.stopBranches !== undefined && { stopBranches: flagOf('stopBranches', options.stopBranches) }),
     version: checkRange('version', options.version ?? 1, 1, Number.MAX_SAFE_INTEGER),
     schemas: {
       ...(schema !== undefined && { input: new Validator(name, schema) }),

@@ -1,5 +1,6 @@
 /** A simulated node, with short forms of the calls on the run `r`. */
 import type { Workflow, WorkOptions } from '../../../client/index.ts';
+import { routerOf } from '../../../client/router-of.ts';
 import { quiet, scenario } from '../queues/helpers.ts';
 
 export const dayMs = 86_400_000;
@@ -8,6 +9,13 @@ export const compensated = (error: unknown = 'The run was cancelled.') => ({ sta
 export const raise = (error: unknown) => (): never => {
   throw error;
 };
+
+/** Collects the warnings that the client gives from now on. */
+export function warningsOf(db): string[] {
+  const warnings = [];
+  routerOf(db).environment.warn = (text) => void warnings.push(text);
+  return warnings;
+}
 
 export function withRun(fn: (tools) => Promise<void>, options = {}) {
   return scenario((simulation) => {

@@ -11,8 +11,8 @@ import { QueueKeys } from '../../../client/layers/queue/rows/rows.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { runKeys } from '../../sim/workflows/keys.ts';
 import { inCluster } from '../backup/scene.ts';
-import { quiet, upTo } from '../queues/helpers.ts';
-import { withRun } from './helpers.ts';
+import { forever, quiet, upTo } from '../queues/helpers.ts';
+import { warningsOf, withRun } from './helpers.ts';
 
 const jobs = queue('jobs');
 const paying = (keys: string[]) =>
@@ -55,6 +55,28 @@ it.each(['job', 'step'])('begins a round with RetryLater after a failed attempt 
   }),
 );
 
+it.each([
+  ['job', 1],
+  ['step', 1],
+  ['step', 0],
+])('warns if the keys of a start depend on a timeout before RetryLater, in a %s with %i timeouts', (kind, timeouts) =>
+  withRun(async ({ db, start, work, until }) => {
+    const warnings = warningsOf(db);
+    let calls = 0;
+    const poll = async () => {
+      if (++calls === 1) await (timeouts > 0 ? forever() : Promise.reject(new Error('no answer')));
+      if (calls === 2) throw new RetryLater({ delayMs: 10 });
+      await start('w');
+      calls++;
+    };
+    db.work(jobs, poll, { ...quiet, backoffMs: 10, timeoutMs: 200 });
+    work(workflow('poller', (wf) => wf.step('poll', poll, { timeoutMs: 200 })));
+    await (kind === 'job' ? db.enqueue(jobs, null) : start('poller'));
+    await until(() => calls === 4);
+    expect(warnings).toEqual(upTo(timeouts).map(() => expect.stringContaining('other idempotency keys')));
+  }),
+);
+
 it('keeps the keys of a run that a step starts, however often the step was deferred before', async () => {
   const keys = [];
   const finish = async (db, deferrals: number) => {
@@ -91,7 +113,9 @@ it('repeats the overdue occurrences of a restored schedule of 0.5.0 with its key
   await inCluster(async (scene) => {
     await restoreCluster(scene.raw, backup, {});
     await scene.sleep(1_200);
+    const warnings = warningsOf(scene.db);
     const hasOldKey = await occurrences(scene);
+    expect(warnings).toEqual([expect.stringContaining('other idempotency keys')]);
     expect([hasOldKey[0], hasOldKey.at(-1)]).toEqual([true, false]);
   });
 });

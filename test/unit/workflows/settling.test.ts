@@ -1,7 +1,7 @@
 /** A run that compensates has undone each step that may have taken effect, or names it. */
 import { describe, expect, it } from 'vitest';
 import { PermanentError, RetryLater, workflow } from '../../../client/index.ts';
-import { compensated, completed, dayMs, raise, withRun } from './helpers.ts';
+import { compensated, completed, dayMs, raise, warningsOf, withRun } from './helpers.ts';
 
 const lost = raise(new Error('no answer'));
 const failLater = (wf) => wf.sleep('book', 20).then(raise(new PermanentError('full')));
@@ -70,6 +70,20 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
       expect([await result(), calls]).toEqual([completed(7), ['a', 'b']]);
     }));
 });
+
+it.each([
+  [undefined, 1],
+  [false, 0],
+  [true, 0],
+])('with stopBranches: %s, gives %i warnings about the cleanup of a lost race', (stopBranches, count) =>
+  withRun(async ({ db, launch, result }) => {
+    const warnings = warningsOf(db);
+    const race = (wf) =>
+      Promise.race([wf.receive('never').finally(() => wf.cleanup(() => wf.now())), wf.sleep('limit', 10)]);
+    await launch(workflow('w', race, { stopBranches }));
+    expect([await result(), warnings.length]).toEqual([completed(), count]);
+  }),
+);
 
 it('names a step without an outcome when the run is terminated later', () =>
   withRun(async ({ db, launch, reaches }) => {

@@ -7,7 +7,7 @@ import type { Router } from '../../../connection/routing.ts';
 import { routerOf } from '../../../router-of.ts';
 import type { Transaction } from '../../../transaction/transaction.ts';
 import type { Handle } from '../../handle.ts';
-import { digest, hasOrigin, resolveCause, type Cause, type Start } from './origin.ts';
+import { digest, hasOrigin, resolveCause, warnOnce, type Cause, type Start, type Worker } from './origin.ts';
 import { allRounds, type QueueKeys, type RoundName, type Rounds } from './rows.ts';
 import { seedFor } from './settings.ts';
 
@@ -38,12 +38,28 @@ export function withOrigin<R>(scope: HandlerScope, fn: () => R): Promise<Awaited
 }
 
 /** The fields to store after an attempt. `RetryLater` ends the rounds that were used, and leaves the others as a restore finds them. */
-export function roundsAfter(stored: Rounds, used: Iterable<RoundName>, isRetryLater: boolean): Rounds {
-  const all = new Set([...(stored.usedRounds ?? []), ...used]);
-  const usedRounds = allRounds.filter((name) => all.has(name));
-  if (usedRounds.length === 0) return {};
-  if (!isRetryLater) return { usedRounds };
-  return { usedRounds: [], ...Object.fromEntries(usedRounds.map((name) => [name, (stored[name] ?? 0) + 1])) };
+export function roundsAfter(stored: Rounds, attempt: Rounds, isRetryLater: boolean): Rounds {
+  const isUsed = (name: RoundName): boolean => [stored, attempt].some((each) => each.usedRounds?.includes(name));
+  const usedRounds = allRounds.filter(isUsed);
+  const wasCutOff = stored.wasCutOff === true || attempt.wasCutOff === true;
+  if (usedRounds.length === 0 && !wasCutOff) return {};
+  if (!isRetryLater) return { usedRounds, wasCutOff };
+  return {
+    usedRounds: [],
+    wasCutOff: false,
+    assumedRounds: allRounds.filter((name) => stored.assumedRounds?.includes(name) || (wasCutOff && !isUsed(name))),
+    ...Object.fromEntries((wasCutOff ? allRounds : usedRounds).map((name) => [name, (stored[name] ?? 0) + 1])),
+  };
+}
+
+/** Call it when a handler or step has used the round. */
+export function warnIfAssumed(worker: Worker, { assumedRounds }: Rounds, round: RoundName): void {
+  if (assumedRounds?.includes(round) !== true) return;
+  warnOnce(
+    worker,
+    `A job or step of ${worker.keys.feature} ${worker.keys.name} has crashed or timed out, and then thrown RetryLater. ` +
+      'What it now starts can get other idempotency keys after a restore. Start that in done, or in a transaction step.',
+  );
 }
 
 /** Whether a handler has made this transaction by itself. */

@@ -41,8 +41,16 @@ export function identityOf(queue: string, envelope: Envelope): string {
 }
 
 /** Unrelated databases have equal schedules, so only the queue's seed tells their occurrences apart. */
-export function identityOfOccurrence(queue: string, id: string, scheduledFor: number, seed: Seed): string {
-  return scheduledFor < (seed.fromMs ?? -Infinity) ? digest(queue, id) : digest(queue, id, seed.value);
+export function identityOfOccurrence(worker: Worker, id: string, scheduledFor: number, seed: Seed): string {
+  const queue = worker.keys.name;
+  if (scheduledFor >= (seed.fromMs ?? -Infinity)) return digest(queue, id, seed.value);
+  // The backup cannot tell when the upgrade came, and so not which release has run this occurrence.
+  warnOnce(
+    worker,
+    `Queue ${queue} was restored from a backup of 0.5.0 or earlier, so its overdue schedules run with the keys of 0.5.0. ` +
+      'Occurrences that a later release has already run had other idempotency keys. Check them for repeated effects.',
+  );
+  return digest(queue, id);
 }
 
 function orderOf({ scheduledFor, origin, originOrder, serial }: Envelope): string | undefined {
@@ -50,19 +58,23 @@ function orderOf({ scheduledFor, origin, originOrder, serial }: Envelope): strin
   return origin === undefined ? orderPrefixOf(serial) : originOrder;
 }
 
-interface Worker {
+export interface Worker {
   readonly keys: QueueKeys;
   readonly router: Router;
 }
 
-const warned = new WeakSet<Worker>();
+const warned = new WeakMap<Worker, Set<string>>();
+
+export function warnOnce(worker: Worker, text: string, topic = text): void {
+  const topics = warned.get(worker) ?? new Set();
+  if (topics.has(topic)) return;
+  warned.set(worker, topics.add(topic));
+  worker.router.environment.warn?.(text);
+}
 
 function warn(worker: Worker, { feature, name }: Start, remedy: string): void {
-  if (warned.has(worker)) return;
-  warned.add(worker);
-  worker.router.environment.warn?.(
-    `Queue ${worker.keys.name} starts the ${feature} ${name}, which can get other idempotency keys after a restore. ${remedy}`,
-  );
+  const text = `Queue ${worker.keys.name} starts the ${feature} ${name}, which can get other idempotency keys after a restore.`;
+  warnOnce(worker, `${text} ${remedy}`, 'start');
 }
 
 /** A batch can have other members after a restore, so a start counts as caused by the one job whose id or message it has. */

@@ -63,8 +63,12 @@ export interface Rounds {
   readonly round?: number;
   /** The same for messages. */
   readonly messageRound?: number;
-  /** The rounds that an earlier attempt may have used. The next `RetryLater` ends them. */
+  /** The rounds that an earlier attempt has used. The next `RetryLater` ends them. */
   readonly usedRounds?: readonly RoundName[];
+  /** An earlier attempt has crashed or timed out, and may have used any round. The next `RetryLater` ends all. */
+  readonly wasCutOff?: boolean;
+  /** The rounds that were once ended only for that reason. After a restore, they can have other numbers. */
+  readonly assumedRounds?: readonly RoundName[];
 }
 
 export const allRounds = ['round', 'messageRound'] as const;

@@ -10,7 +10,7 @@ import type { PendingClaim } from './next-step.ts';
 import { isBlockage, isTimeout } from './outage.ts';
 import type { Pace } from './pace.ts';
 import { moveFree, release, type Rewrite } from './release.ts';
-import { allRounds, emptyHead, type Envelope, type LaneHead, type LaneName } from '../rows/rows.ts';
+import { emptyHead, type Envelope, type LaneHead, type LaneName } from '../rows/rows.ts';
 
 export interface ClaimerOptions {
   readonly consumer: Consumer;
@@ -162,10 +162,7 @@ export class Claimer {
     const started = new Set(table.runs().map((run) => run.claim.position));
     const rewrite: Rewrite = (tx, place, envelope) => {
       const key = consumer.keys.message(place, place.position);
-      tx.set(
-        key,
-        started.has(place.position) ? { ...envelope, ...interruptionBy(lease), usedRounds: allRounds } : envelope,
-      );
+      tx.set(key, started.has(place.position) ? { ...envelope, ...interruptionBy(lease), wasCutOff: true } : envelope);
     };
     await release(consumer, lane, lease, positionsOf(claims), rewrite);
     for (const each of claims) onReleased(each);

@@ -1,6 +1,7 @@
 /** Dead letters as the application sees them, and its hook for new ones. */
 import { invalid } from '../../../options.ts';
 import { decodeValue } from '../../../wire/values/values.ts';
+import { nextMoment } from '../../join/suspects.ts';
 import type { Transaction } from '../../transaction.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { errorText } from '../error-text.ts';
@@ -79,7 +80,7 @@ export class DeadLetterHook {
   async #noteFailure(serial: string, error: unknown, isInListener: boolean): Promise<void> {
     const errors = this.#errors.get(serial) ?? [];
     const counts = looksLikeOutage(error)
-      ? (await suspicionsAfter(this.#consumer, error, serial, errors.length)) > 0
+      ? (await suspicionsAfter(this.#consumer, error, { job: serial, beganAt: nextMoment() }, errors.length)) > 0
       : isInListener || isRefusal(error) || !isTransient(error);
     if (counts) this.#errors.set(serial, [...errors.slice(-roundsMax), error]);
   }

@@ -1,4 +1,5 @@
 /** What happens to a message whose handler failed or whose worker died: another attempt, or a dead letter. */
+import { noteGivenUp } from '../../join/suspects.ts';
 import type { Transaction } from '../../transaction.ts';
 import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
@@ -10,7 +11,7 @@ import { put, putInLane } from '../rows/place.ts';
 import { PermanentError, RetryLater } from '../queue.ts';
 import { release } from './release.ts';
 import { advanceChain, retireId, unmarkStuck } from '../rows/remove.ts';
-import { allRounds, crashesOf, readHeads, type AttemptError, type Envelope, type Place } from '../rows/rows.ts';
+import { crashesOf, readHeads, type AttemptError, type Envelope, type Place } from '../rows/rows.ts';
 import { claimedVersion, isSuccessor, startSuccessor } from '../rows/successors.ts';
 import { doubledMs } from '../../../wire/backoff.ts';
 
@@ -38,6 +39,8 @@ export interface Fault {
   /** 2 if the previous failure was taken for an outage, and has turned out to be the job's too. */
   readonly attempts?: number;
   readonly suspicions?: Suspicions;
+  /** The error that has raised them. */
+  readonly suspected?: unknown;
 }
 
 /** Decides within the transaction that records the failure. Sagas have a policy of their own. */
@@ -104,7 +107,7 @@ export class Failures {
       if (isA(thrown, RetryLater)) return this.#retry(tx, claim, { ...claim.envelope, ...fields }, thrown.delayMs);
       if (claim.envelope.isGap === true) return this.#retry(tx, claim, claim.envelope, 0);
       const failure = this.#failure({ ...claim.envelope, ...fields, ...counts, suspicions }, thrown, kind);
-      if (await this.#gaveUp(tx, claim, failure)) return;
+      if (await this.#gaveUp(tx, claim, failure)) return noteGivenUp(fault.suspected);
       if (!isAtFault) tx.set(keys.stuck(claim.envelope.serial), true, { expireInMs: stuckMarkerMs });
       const { backoffMs, backoffMaxMs } = this.#settings;
       const delayMs = doubledMs(
@@ -158,7 +161,7 @@ export class Failures {
       ...tagged,
       lostLeases: lostLeases + 1,
       lostBy: lostBy.slice(-errorsKept),
-      usedRounds: allRounds,
+      wasCutOff: true,
     };
     const reason = 'The worker’s lease expired: its process died, blocked its event loop, or lost the cluster.';
     const failure = this.#failure(

@@ -4,16 +4,26 @@ import type { Timer } from '../../../wire/environment.ts';
 import { DtpError } from '../../../wire/errors.ts';
 import type { Transaction } from '../../transaction.ts';
 import type { Claim } from './claims.ts';
+import { nextMoment, unansweredIn } from '../../join/suspects.ts';
 import { noEffects, type Completions, type Effects } from './completion.ts';
 import type { Consumer } from './consumer.ts';
 import type { Failures, Fault } from './failures.ts';
 import { isCancellation, jobCancelled, leaseLost } from './lease.ts';
-import { keepingScopes, roundsAfter, withOrigin } from '../rows/handler-origin.ts';
+import { keepingScopes, roundsAfter, warnIfAssumed, withOrigin } from '../rows/handler-origin.ts';
 import { causeOfJobs, identityOf, type Cause } from '../rows/origin.ts';
-import { clusterAnswers, attemptsUsedBy, codeOf, isA, isTimeout, looksLikeOutage, suspicionsAfter } from './outage.ts';
+import {
+  clusterAnswers,
+  attemptsUsedBy,
+  codeOf,
+  isA,
+  isRefusal,
+  isTimeout,
+  looksLikeOutage,
+  suspicionsAfter,
+} from './outage.ts';
 import { Progress } from './progress.ts';
 import { decodeMessage, RetryLater, type Queue } from '../queue.ts';
-import { allRounds, attemptsOf, idOf, timeOf, type RoundName } from '../rows/rows.ts';
+import { attemptsOf, idOf, timeOf, type RoundName } from '../rows/rows.ts';
 import { jobChannel, traceJob } from '../tracing.ts';
 
 export interface Job<Message = unknown> {
@@ -104,6 +114,8 @@ export class JobRun<Message> {
   readonly claim: Claim;
   /** Whether a failure at this point is the job's own. Otherwise the job is postponed, however often that happens. */
   #isAtFault = true;
+  #failedCommit: unknown;
+  readonly #beganAt = nextMoment();
   /** The id that `onError` gets. */
   subject: string;
   /** Stored in the message if the attempt ends with `RetryLater`. */
@@ -158,9 +170,13 @@ export class JobRun<Message> {
     this.#context.leaveSlot(this.claim);
   }
 
-  /** From here on, an error or a timeout postpones the job. For handlers that belong to this library. */
-  postponeOnError(): void {
+  /**
+   * From here on, an error or a timeout postpones the job. For handlers that belong to this library. With the error of a commit, the
+   * job is at fault after all if that error is specific to it.
+   */
+  postponeOnError(failedCommit?: unknown): void {
     this.#isAtFault = false;
+    this.#failedCommit = failedCommit;
   }
 
   /** Runs the application's code within such a handler. A timeout meanwhile counts as a failure of the job. */
@@ -187,6 +203,7 @@ export class JobRun<Message> {
 
   #useRound(round: RoundName): void {
     if (!this.#usedRounds.includes(round)) this.#usedRounds.push(round);
+    warnIfAssumed(this.consumer, this.claim.envelope, round);
   }
 
   /** `withOrigin` for the handler of a job or batch. */
@@ -233,16 +250,19 @@ export class JobRun<Message> {
     this.#isOver = true;
     this.#timer?.cancel();
     void this.#progress?.clear();
-    if (failure === undefined) return;
+    if (failure === undefined) {
+      if ((this.claim.envelope.outages ?? 0) > 0) consumer.recoveredAt = nextMoment();
+      return;
+    }
     const isIntended = isA(failure.error, RetryLater) || [failure.error, this.#abortedBy].some(isCancellation);
     if (!isIntended) consumer.report(failure.error, this.subject);
     if (this.#state === 'completed') return;
     this.#state = 'failed';
-    const fault = failure.isAtFault ? await this.#faultOf(failure.error) : { kind: 'other' as const };
+    const fault = await (failure.isAtFault ? this.#faultOf(failure.error) : this.#faultOfCommit());
     const isRetryLater = isA(failure.error, RetryLater);
     // A handler that has timed out may still be running.
-    const used = this.#abortedBy === undefined ? this.#usedRounds : allRounds;
-    const rounds = roundsAfter(this.claim.envelope, used, isRetryLater && !this.staysInRound);
+    const attempt = { usedRounds: this.#usedRounds, wasCutOff: this.#abortedBy !== undefined };
+    const rounds = roundsAfter(this.claim.envelope, attempt, isRetryLater && !this.staysInRound);
     const fields = { ...(isRetryLater && this.forRetry), ...rounds };
     const record = (): Promise<void> =>
       failures.record(this.claim, failure.error, fault, fields).catch((error: unknown) => {
@@ -254,14 +274,21 @@ export class JobRun<Message> {
   }
 
   async #faultOf(error: unknown): Promise<Fault> {
-    if (looksLikeOutage(error)) {
-      const { serial, suspicions: before } = this.claim.envelope;
-      const suspicions = await suspicionsAfter(this.consumer, error, serial, before);
-      const attempts = attemptsUsedBy(suspicions);
-      return attempts > 0 ? { kind: 'job', attempts, suspicions } : { kind: 'outage', suspicions };
-    }
+    if (looksLikeOutage(error)) return this.#inquire(error);
     const isClusterDown = isTimeout(error) && !this.#isRevoked && !(await clusterAnswers(this.consumer));
     return { kind: isClusterDown ? 'outage' : 'job' };
+  }
+
+  async #faultOfCommit(): Promise<Fault> {
+    if (isRefusal(this.#failedCommit)) return { kind: 'job' };
+    return unansweredIn(this.#failedCommit) === undefined ? { kind: 'other' } : this.#inquire(this.#failedCommit);
+  }
+
+  async #inquire(suspected: unknown): Promise<Fault> {
+    const { serial, suspicions: before } = this.claim.envelope;
+    const suspicions = await suspicionsAfter(this.consumer, suspected, { job: serial, beganAt: this.#beganAt }, before);
+    const attempts = attemptsUsedBy(suspicions);
+    return attempts > 0 ? { kind: 'job', attempts, suspicions, suspected } : { kind: 'outage', suspicions };
   }
 
   /** Decodes a message or a saga's input. Another version of the program may have a schema that accepts it. */

@@ -1,6 +1,6 @@
 /** Tells the failures of the cluster or a joined database from those of a job. */
 import { DtpError, type ErrorCode } from '../../../wire/errors.ts';
-import { isSpecificToJob, unansweredIn } from '../../join/suspects.ts';
+import { isSpecificToJob, unansweredIn, type Inquiry } from '../../join/suspects.ts';
 import type { Consumer } from './consumer.ts';
 
 const outageCodes: readonly (ErrorCode | undefined)[] = [
@@ -33,8 +33,12 @@ export const metHeldKey = (error: unknown): boolean => isA(error, DtpError) && e
 /** The error has the code of an outage, but a running system has refused the request, and may do so every time. */
 export const isRefusal = (error: unknown): boolean => isA(error, DtpError) && error.details['outage'] === false;
 
-export const looksLikeOutage = (error: unknown): boolean =>
-  (outageCodes.includes(codeOf(error)) && !isRefusal(error)) || metHeldKey(error) || unansweredIn(error) !== undefined;
+export function looksLikeOutage(error: unknown): boolean {
+  if ((outageCodes.includes(codeOf(error)) && !isRefusal(error)) || metHeldKey(error)) return true;
+  const unanswered = unansweredIn(error);
+  // A timeout counts for a job as long as the cluster answers, wherever the time was spent.
+  return unanswered !== undefined && !isTimeout(unanswered);
+}
 
 /**
  * How many failures of a job or step in a row have looked like an outage, although the participant was serving others. An outage that
@@ -49,11 +53,11 @@ export const attemptsUsedBy = (suspicions: Suspicions): number => (suspicions < 
 export async function suspicionsAfter(
   consumer: Consumer,
   error: unknown,
-  job: string,
+  { job, beganAt }: Pick<Inquiry, 'job' | 'beganAt'>,
   before: Suspicions = 0,
 ): Promise<Suspicions> {
   const sleep = (ms: number): ReturnType<Consumer['timer']> => consumer.timer(ms);
-  const inquiry = { job, wasSuspected: before > 0, nowMs: consumer.router.nowMs(), sleep };
+  const inquiry = { job, beganAt, recoveredAt: consumer.recoveredAt, nowMs: consumer.router.nowMs(), sleep };
   // A commit with an unknown outcome may have succeeded.
   return codeOf(error) !== 'outcome-unknown' && (await isSpecificToJob(error, inquiry)) ? before + 1 : 0;
 }

@@ -143,7 +143,7 @@ export class Scheduler {
           body,
           id,
           scheduledFor: nextAt,
-          origin: identityOfOccurrence(keys.name, id, nextAt, seed),
+          origin: identityOfOccurrence(this.#consumer, id, nextAt, seed),
           ...(priority !== 0 && { priority }),
           ...(overlap !== undefined && { orderBy: `schedule:${name}` }),
         };
