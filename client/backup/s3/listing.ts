@@ -25,6 +25,13 @@ export class Listing {
     return this.#folders.some((folder) => key.startsWith(folder));
   }
 
+  /** Stores differ in where a listing starts, so a folder that it lacks altogether must be asked for by itself. */
+  async hasFolderOf(key: string): Promise<boolean> {
+    const folder = this.#folders.find((each) => key.startsWith(each)) as string;
+    for (const listed of (await this.#list()).keys()) if (listed.startsWith(folder)) return true;
+    return false;
+  }
+
   async names(prefix: string): Promise<string[]> {
     const below = [...(await this.#list()).keys()].filter((key) => key.startsWith(prefix) && key !== prefix);
     return [...new Set(below.map((key) => key.slice(prefix.length).split('/')[0] as string))];
@@ -32,7 +39,7 @@ export class Listing {
 
   /** Calls `download` unless the file is absent, or this process has read it before. */
   async read(key: string, download: () => Promise<Buffer | null>): Promise<Buffer | null> {
-    if (!keptPattern.test(key)) return download();
+    if (!keptPattern.test(key) || !(await this.hasFolderOf(key))) return download();
     const file = (await this.#list()).get(key);
     if (file === undefined) return null;
     const kept =
@@ -49,8 +56,10 @@ export class Listing {
     const [first = '', last = ''] = [this.#folders[0], this.#folders.at(-1)];
     let shared = first;
     while (!last.startsWith(shared)) shared = shared.slice(0, -1);
+    // SeaweedFS leaves out a folder whose name is the starting point, so that is a little earlier.
+    const after = first.slice(shared.length, -2);
     return (this.#files ??= this.#bucket
-      .list(shared, this.#signal, { isRecursive: true, after: first.slice(shared.length, -1) })
+      .list(shared, this.#signal, { isRecursive: true, after })
       .then((files) => new Map(files.map((file) => [shared + file.name, file]))));
   }
 }

@@ -63,7 +63,8 @@ export class S3Folder implements Folder {
 
   async names(): Promise<string[]> {
     const { bucket, signal } = this.#context;
-    if (this.#listing !== undefined) return this.#listing.names(this.#prefix);
+    const listing = this.#listing;
+    if (listing !== undefined && (await listing.hasFolderOf(this.#prefix))) return listing.names(this.#prefix);
     return [...new Set((await bucket.list(this.#prefix, signal)).map(({ name }) => name.replace(/\/$/, '')))];
   }
 
