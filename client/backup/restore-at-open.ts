@@ -239,8 +239,10 @@ async function pickFor(
   const begun = { at, run: at === plan?.at ? plan?.run : undefined };
   if (plan?.isOfOpen !== true) return pick(isDrill ? begun : undefined);
   if (!(await canDiscard(cluster))) return pick(begun);
-  const picked = await (isDrill ? pick(begun).catch(unlessGone) : pick());
-  if (picked.id === load?.id) return picked;
+  // Keys without the marker of a restore may be those of an application that wrote just before the database closed.
+  const mustKeep = load === null && (await cluster.forRestore().emptyAt()) === null;
+  const picked = await (isDrill || mustKeep ? pick(begun).catch(unlessGone) : pick());
+  if (mustKeep || picked.id === load?.id) return picked;
   onNote(`The interrupted restore starts over, because ${target.path} has changed since.`);
   await discardLoad(cluster, known);
   return picked;
