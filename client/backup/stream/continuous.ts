@@ -13,7 +13,7 @@ import { beginRun, type Run } from './begin.ts';
 import { Closing, closingPollMs, type ClosingOptions } from './closing.ts';
 import { reportLag } from './feed.ts';
 import { Monitor, repeatMs, tickMs, type MonitorOptions } from './monitor.ts';
-import { checkOwner, drillRefusal, NotOwner, readStanding } from './ownership.ts';
+import { checkOwner, drillRefusal, NotOwner, readStanding, warningsAbout } from './ownership.ts';
 import { readRecords } from './records.ts';
 import { keepHeartbeat } from './runs.ts';
 import { checkUnreserved, Reserved } from './standbys.ts';
@@ -285,8 +285,12 @@ export class Continuous {
       // A writer of 0.4.0 knows only the lock for backups.
       if (standing.catalog.runs.length === 0 && !each.target.holds('backup'))
         return withLock(each, begin, { waits: false });
-      await checkOwner(cluster, standing, options.isStartUp);
+      const passed = await checkOwner(cluster, standing, options.isStartUp);
       await checkUnreserved(each.target, standing.catalog, standing.records.positions);
+      for (const warning of await warningsAbout(standing.catalog, passed)) {
+        each.onNote(warning);
+        cluster.calls.router.environment.warn?.(warning);
+      }
       [monitor.isWriting, monitor.isReporting, monitor.problem, this.#last] = [true, true, undefined, undefined];
       monitor.lease = each.target.lease;
       const records = await monitor.look();

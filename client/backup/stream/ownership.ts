@@ -58,12 +58,17 @@ export const drillRefusal = (path: string): NotOwner =>
   new NotOwner('drill', `this database was restored as a drill, so it adds nothing to ${path}. ${handOver(path)}`);
 const handOver = (path: string): string => `To make it the owner, run dtp backup ${path} --take-over.`;
 
-/** Rejects with NotOwner. With `isStartUp`, a restored database may also continue a series that has no stream. */
-export async function checkOwner(cluster: RawCluster, standing: Standing, isStartUp = false): Promise<void> {
+/**
+ * Resolves to the runs of other databases that this one passes over, or rejects with NotOwner. With `isStartUp`, a
+ * restored database may also continue a series that has no stream.
+ */
+export async function checkOwner(cluster: RawCluster, standing: Standing, isStartUp = false): Promise<Branch[]> {
   const { catalog, records, head } = standing;
   const { series } = catalog;
   if (records.isDrill) throw drillRefusal(series.path);
-  if (head === null || (await hasAllChanges(cluster, standing, isStartUp)) || (await isBlank(catalog))) return;
+  const passed: Branch[] = [];
+  if (head === null || (await hasAllChanges(cluster, standing, { isStartUp, passed }))) return passed;
+  if (await isBlank(catalog)) return [];
   const advice = `Start a new series in another directory. If this database has lost its data, restore it first. ${handOver(series.path)}`;
   const isRelated =
     records.positions.some(({ run }) => catalog.runs.includes(run)) || records.source?.startsWith(head.line);
@@ -77,8 +82,27 @@ export async function checkOwner(cluster: RawCluster, standing: Standing, isStar
   );
 }
 
-/** Walks back from the newest branch through those that have changed nothing. */
-async function hasAllChanges(cluster: RawCluster, standing: Standing, isStartUp: boolean): Promise<boolean> {
+/** The series cannot show whether a writer that was killed had changes left to store. */
+export async function warningsAbout(catalog: Catalog, passed: readonly Branch[]): Promise<string[]> {
+  const warnings: string[] = [];
+  for (const branch of passed) {
+    const { isFinal, end } = await catalog.tail(branch);
+    const host = branch.start?.host ?? 'another machine';
+    if (!isFinal)
+      warnings.push(
+        `This database continues ${catalog.series.path} after run ${parseInt(branch.id)} on ${host}, which stored no ` +
+          `write but did not end cleanly. If that database accepted writes after ${end.time}, only its directory has them.`,
+      );
+  }
+  return warnings;
+}
+
+/** Walks back from the newest branch through those that have changed nothing, and adds them to `passed`. */
+async function hasAllChanges(
+  cluster: RawCluster,
+  standing: Standing,
+  { isStartUp, passed }: { isStartUp: boolean; passed: Branch[] },
+): Promise<boolean> {
   const { catalog, records, head } = standing;
   const restored = records.facts.get(restoreRecord)?.link;
   const [sourceLine, sourceAt] = records.source?.split('@') ?? [];
@@ -101,6 +125,7 @@ async function hasAllChanges(cluster: RawCluster, standing: Standing, isStartUp:
     if (fork !== undefined && fork >= Math.min(upTo, tail.changed)) return true;
     const parent = originOf(branch);
     if (!parent || start?.isHandover === true || !(await changesNothing(cluster, catalog, branch))) return false;
+    passed.push(branch);
     [branch, upTo] = [await catalog.branch(parent.branch), parent.at];
   }
   return false;

@@ -1,8 +1,11 @@
 /** A directory that awaits a restore, with several processes, and machines that only visit a series. */
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { markOf } from '../../../client/backup/load/close.ts';
+import { writeMark } from '../../../client/backup/load/marks.ts';
 import { NodeCalls } from '../../../client/backup/node-calls.ts';
 import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
 import { spansOf } from '../../../client/backup/stream/spans.ts';
+import { queue } from '../../../client/layers/queue/queue.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { Machine, newSite, useVirtualTime } from './machine.ts';
 import { Process, useNoSettings } from './process.ts';
@@ -108,6 +111,24 @@ it('open does not replace the moment that an interrupted db.restore has asked fo
   await expect(settle(fresh.open())).rejects.toThrow(`Resume that restore (--at ${at})`);
   await settle(restoreFrom(fresh.raw, fresh.job.target, { at }));
   expect(await seenBy(fresh)).toEqual([2, 1]);
+});
+
+it('an interrupted restore does not discard a write that came just before the database closed', async () => {
+  const { owner, boot, start, settle } = await production();
+  await owner.close();
+  const fresh = await boot('fresh');
+  const [emptyAt, { markVersion }] = await settle(Promise.all([fresh.raw.emptyAt(), markOf(fresh.raw)]));
+  await settle(fresh.db.set('paid', 1));
+  await settle(writeMark(fresh.raw.calls, markVersion, { phase: 'closing', emptyAt }));
+  const first = await start(fresh);
+  // It stores its plan, finds the write, and falls back to a restore by transactions.
+  const dying = afterSteps(2, () => {});
+  void first.open(cheap);
+  await settle(dying);
+  first.kill();
+  expect((await settle(markOf(fresh.raw))).mark).toMatchObject({ phase: 'open', restoring: expect.any(String) });
+  await expect(settle(fresh.open(cheap))).rejects.toMatchObject({ reason: 'not-empty' });
+  expect(await settle(fresh.db.get('paid'))).toBe(1);
 });
 
 it.each([false, true])('a new directory is closed before the store is asked (drill: %s)', async (drill) => {
@@ -241,15 +262,50 @@ it('nor does a visitor that begins with a backup, because a file was lost after 
   await expect(settle((await owner.boot()).open(cheap))).resolves.toBeUndefined();
 });
 
+it.each([false, true])('a visitor runs a worker (with a job: %s)', async (hasJob) => {
+  const mails = queue('mails');
+  const { world, owner, boot, settle } = await production();
+  const work = async ({ db }) => {
+    const worker = db.work(mails, () => {});
+    await world.runFor(3_000);
+    await settle(worker.stop());
+  };
+  await work(owner);
+  if (hasJob) await settle(owner.db.transaction((tx) => void tx.enqueue(mails, {})));
+  await settle(owner.db.set('session', 1, { expireInMs: 2_000 }));
+  await owner.close();
+  const visitor = await boot('visitor');
+  await settle(visitor.open(cheap));
+  await work(visitor);
+  await visitor.close();
+  const opening = settle((await owner.boot()).open(cheap));
+  expect(await opening.catch(({ reason }) => reason)).toBe(hasJob ? 'not-owner' : undefined);
+});
+
+it.each([false, true])('a former owner warns unless the visitor ended cleanly (killed: %s)', async (isKilled) => {
+  const { owner, boot, settle } = await production();
+  await owner.close();
+  const visitor = await boot('visitor');
+  await settle(visitor.open(cheap));
+  await (isKilled ? visitor.host.crash() : visitor.close());
+  await settle((await owner.boot()).open(cheap));
+  expect(owner.messages.filter((each) => /warning: .*did not end cleanly/.test(each))).toHaveLength(+isKilled);
+});
+
 it.each([
   ['set', (db) => db.set('c', 1)],
   ['deleted', (db) => db.delete(['k', 'a'])],
+  ['redacted', (db, version) => db.ledger.redact(['k', 'a'], version, { reason: 'asked for' })],
 ])('a machine that has %s a key locks the former owner out', async (_name, write) => {
-  const { owner, boot, settle } = await production();
+  let version;
+  const { owner, boot, settle } = await production(async (db) => {
+    await db.ledger.add('k');
+    ({ version } = await db.set(['k', 'a'], 'personal'));
+  });
   await owner.close();
   const fresh = await boot('fresh');
   await settle(fresh.open(cheap));
-  await settle(write(fresh.db));
+  await settle(write(fresh.db, version));
   await fresh.close();
   await expect(settle((await owner.boot()).open())).rejects.toMatchObject({ reason: 'not-owner' });
 });

@@ -5,11 +5,13 @@ import { bulkLoad } from '../../../client/backup/load/bulk-load.ts';
 import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
 import { isTransient } from '../../../client/backup/schedule.ts';
 import { extendSeries, namesInSeries } from '../../../client/backup/series.ts';
+import { Catalog } from '../../../client/backup/stream/catalog.ts';
 import { reportLag } from '../../../client/backup/stream/feed.ts';
 import { StreamFiles } from '../../../client/backup/stream/files.ts';
 import { pickMoment } from '../../../client/backup/stream/pick.ts';
 import { spansOf } from '../../../client/backup/stream/spans.ts';
 import { checkOwner, readStanding } from '../../../client/backup/stream/ownership.ts';
+import { changesNothing } from '../../../client/backup/stream/unchanged.ts';
 import { diagnose } from '../../../client/diagnosis/diagnose.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { routerOf } from '../../../client/router-of.ts';
@@ -242,6 +244,23 @@ it('has the users of each moment, or says that it may not read them', () =>
       const narrow = await startStream(new RawCluster(routerOf(await cluster.connect({ user: 'job' }))), series);
       await narrow.stop();
       expect(narrow.messages).toEqual([expect.stringContaining('requires the admin right')]);
+    },
+    { roles: { backup: { read: [[]], operate: true } }, users: { job: ['backup'] } },
+  ));
+
+it('a run that has only changed the users is passed over only by a database with those users', () =>
+  inCluster(
+    async ({ db, raw }) => {
+      const { series } = store();
+      await db.set('a', 1);
+      const before = await db.access.export();
+      const { stop } = await startStream(raw, series);
+      await db.access.setRole('new', { read: [['a']] });
+      await stop();
+      const catalog = await Catalog.of(series);
+      expect(await changesNothing(raw, catalog, await catalog.head())).toBe(true);
+      await db.access.import(before);
+      expect(await changesNothing(raw, catalog, await catalog.head())).toBe(false);
     },
     { roles: { backup: { read: [[]], operate: true } }, users: { job: ['backup'] } },
   ));
