@@ -208,7 +208,7 @@ export class Target {
     return new Lease(bucket, prefix, {
       ...(kind === 'backup'
         ? backupLease
-        : { ...streamLease, inherit: (content) => keepHeartbeat(this.stored, content) }),
+        : { ...streamLease, inherit: (content, renewedMs) => keepHeartbeat(this.stored, content, renewedMs) }),
       timing,
       signal,
       onLost,

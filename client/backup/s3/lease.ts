@@ -42,8 +42,8 @@ export interface LeaseOptions extends Terms {
   /** Must abort the signal. */
   readonly onLost: () => void;
   readonly lockWriter: (which: 'new' | 'dead', id: string) => Promise<Unlock | null>;
-  /** Receives the content of a dead holder's entry before that is deleted. */
-  readonly inherit?: (content: Buffer) => Promise<void>;
+  /** Receives the content of a dead holder's entry, and the time of its last renewal, before the entry is deleted. */
+  readonly inherit?: (content: Buffer, renewedMs: number) => Promise<void>;
 }
 
 const pollMs = 1_000;
@@ -140,7 +140,7 @@ export class Lease {
     const others = await this.#others();
     if (others.some(this.#isLive)) return this.#delete(id).then(() => false);
     // The read only checks that right.
-    await Promise.all([this.#put(holderName), this.#get(id), ...others.map(({ name }) => this.#removeDead(name))]);
+    await Promise.all([this.#put(holderName), this.#get(id), ...others.map((each) => this.#removeDead(each))]);
     this.#renewed = began;
     void this.#keepRenewing();
     return true;
@@ -155,8 +155,8 @@ export class Lease {
     }
   }
 
-  async #removeDead(name: string): Promise<void> {
-    await this.#options.inherit?.(Buffer.from(await this.#get(name)));
+  async #removeDead({ name, modifiedMs }: Listed): Promise<void> {
+    await this.#options.inherit?.(Buffer.from(await this.#get(name)), modifiedMs);
     await this.#delete(name);
   }
 
@@ -207,7 +207,7 @@ export class Lease {
       if (unlock === null) others.push(entry);
       else {
         let isGone = false;
-        await this.#removeDead(entry.name)
+        await this.#removeDead(entry)
           .then(() => (isGone = true))
           .finally(() => unlock(isGone));
       }

@@ -12,6 +12,7 @@ import type { Folder } from '../folder.ts';
 import { streamLease } from '../s3/lease.ts';
 import { endOf, type Branch, type Catalog, type Point } from './catalog.ts';
 import { nameOf } from './files.ts';
+import { readHeartbeat } from './runs.ts';
 
 /** What the writer's clock showed at a version. */
 export interface Reading extends Point {
@@ -38,6 +39,8 @@ const elapsedMsMax = 86_400_000;
 
 const timeOf = ({ time }: Point): number => Date.parse(time);
 const leadOf = (point: Point): number => wallMsOf(point.instant) - timeOf(point);
+/** Whether the versions have got ahead of the time, as they do when the clock is set back. */
+export const gainsLead = (earlier: Point, later: Point): boolean => leadOf(later) - leadOf(earlier) > toleranceMs;
 /** A run's name has the store's time at its start. */
 const startedMsOf = ({ id }: Branch): number => parseInt(id.slice(-28, -16), 16);
 
@@ -67,9 +70,9 @@ export class Readings {
     if (tail.end.instant > after) yield reading(tail.end, tail.stored, () => this.#heartbeatMs(branch));
   }
 
-  async #heartbeatMs({ files }: Branch): Promise<number | undefined> {
+  async #heartbeatMs({ id, files }: Branch): Promise<number | undefined> {
     const kept = (await this.#uploadsIn(files.folder))?.get('heartbeat.json');
-    if (kept !== undefined) return kept;
+    if (kept !== undefined) return (await readHeartbeat(this.#catalog.series, id))?.renewedMs ?? kept;
     const leased = [...((await this.#uploadsIn(this.#catalog.series.folder(streamLease.folder)))?.values() ?? [])];
     return leased.length === 0 ? undefined : Math.max(...leased);
   }
@@ -95,9 +98,7 @@ export async function stepBetween(
 ): Promise<Step | null> {
   const elapsedMs = (later.instant - earlier.instant) / ticksPerMs / leadingRate;
   const hasGainedLead =
-    earlier.branch.line === later.branch.line &&
-    leadOf(later) - leadOf(earlier) > toleranceMs &&
-    elapsedMs <= elapsedMsMax;
+    earlier.branch.line === later.branch.line && gainsLead(earlier, later) && elapsedMs <= elapsedMsMax;
   const fromMs = timeOf(later) - (hasGainedLead ? elapsedMs : 0);
   const stepMs = timeOf(earlier) - fromMs;
   const isVisible = stepMs > toleranceMs;
@@ -125,11 +126,16 @@ export async function stepBetween(
 export async function precedesUndatedChange(branch: Branch, point: Point): Promise<boolean> {
   const { start, begin, files } = branch;
   if (!start?.parent || timeOf(point) >= startedMsOf(branch) - toleranceMs) return false;
-  const { value: first } = await files.after(begin.instant).next();
-  if (first === undefined || Math.max(leadOf(begin), leadOf(endOf(first))) <= toleranceMs) return false;
-  const startedAt = first.to - Math.max(0, first.timeMs - startedMsOf(branch)) * leadingRate * ticksPerMs;
-  const content = await files.read(first);
-  // The restore itself reports a damaged file.
-  if (content instanceof BackupFault) return false;
-  return content.rows.some(({ version }) => point.instant < version && version <= startedAt);
+  for await (const segment of files.after(point.instant)) {
+    const runningMs = segment.timeMs - startedMsOf(branch);
+    if (Math.max(leadOf(begin), leadOf(endOf(segment))) > toleranceMs) {
+      const startedAt = segment.to - Math.max(0, runningMs) * leadingRate * ticksPerMs;
+      const content = await files.read(segment);
+      // The restore itself reports a damaged file.
+      if (content instanceof BackupFault) return false;
+      if (content.rows.some(({ version }) => point.instant < version && version <= startedAt)) return true;
+    }
+    if (runningMs >= 0) break;
+  }
+  return false;
 }

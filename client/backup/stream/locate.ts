@@ -3,6 +3,7 @@ import { instantAt, ticksPerMs, wallMsOf } from '../../wire/instants.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { clockToleranceMs, leadingRate } from '../../wire/version-lead.ts';
 import { BackupFault, damaged } from '../fault.ts';
+import { inParallel } from '../folder.ts';
 import { manifestName } from '../manifest.ts';
 import { timeMsOf } from '../series-names.ts';
 import { pointOf, type Branch, type Catalog, type Point, type Tail } from './catalog.ts';
@@ -105,6 +106,7 @@ async function afterClockSteps(
     const isAnswer = msAfter(tail.end, at) >= 0 && standsFor(branch, tail, at, next);
     return isAnswer ? { point: tail.end, cut: cutOf(branch, tail, tail.end.instant) } : null;
   };
+  await inParallel(history, (branch) => catalog.tail(branch));
   for (const [place, branch] of history.entries()) {
     const { begin, start } = branch;
     const tail = await catalog.tail(branch);

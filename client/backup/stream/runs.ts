@@ -61,6 +61,8 @@ export interface Heartbeat extends Header {
   readonly isSealed?: boolean;
   /** Until this time of the store, the lock is left to the other processes of the writer's database. */
   readonly reservedUntilMs?: number;
+  /** When the store received it in a lease, from which it was copied later. */
+  readonly renewedMs?: number;
 }
 
 /** Its number, the number of the last backup before it, and its ID. */
@@ -124,10 +126,10 @@ export function writeHeartbeat(series: Folder, heartbeat: Heartbeat): Promise<vo
 }
 
 /** Keeps the heartbeat in the lease of a dead writer, which proves how long its database was idle. */
-export async function keepHeartbeat(series: Folder, lease: Buffer): Promise<void> {
+export async function keepHeartbeat(series: Folder, lease: Buffer, renewedMs?: number): Promise<void> {
   const heartbeat = parseHeartbeat(lease);
   if (heartbeat !== null && heartbeat.to > ((await readHeartbeat(series, heartbeat.run))?.to ?? 0))
-    await writeHeartbeat(series, heartbeat);
+    await writeHeartbeat(series, { ...heartbeat, ...(renewedMs !== undefined && { renewedMs }) });
 }
 
 /** The oldest backup that retention has kept, which tells an expired backup from a lost one. */

@@ -12,6 +12,8 @@ import type { Row } from '../rows.ts';
 import { bytesOf } from '../segments.ts';
 import { inTurns } from '../timing.ts';
 import type { Run } from './begin.ts';
+import { endOf } from './catalog.ts';
+import { gainsLead } from './clock-steps.ts';
 import { awaitChange, hasCode, isSignOfLife, readChanges, readUsers } from './feed.ts';
 import { StreamFiles, type Header } from './files.ts';
 import type { Facts } from './records.ts';
@@ -48,6 +50,7 @@ export class StreamWriter {
   readonly #inTurn = inTurns();
   /** The end of the last segment. */
   #stored: Version;
+  #storedTimeMs: number;
   /** There is no change between `#stored` and this. */
   #fetched: { readonly to: Version; readonly timeMs: number };
   /** The end of the last segment that may have reached the store. */
@@ -68,6 +71,7 @@ export class StreamWriter {
     this.#options = options;
     this.#stored = this.#attempted = from;
     this.#fetched = { to: run.fetched, timeMs: run.fetched === from ? timeMs : cluster.wallMsAt(run.fetched) };
+    this.#storedTimeMs = timeMs;
     this.#header = { since: from };
     this.#currentAtMs = this.#nowMs - lagMs;
   }
@@ -119,7 +123,8 @@ export class StreamWriter {
         assert(to >= this.#fetched.to, 'the position of a stream has decreased');
         const end = { to, timeMs: this.#cluster.wallMsAt(to) };
         const isUsersDue = users !== null && users.version <= to && users.version !== this.#usersVersion;
-        if (!rows.every(isSignOfLife) || isUsersDue) await this.#append(end, rows, isUsersDue ? [users] : []);
+        if (!rows.every(isSignOfLife) || isUsersDue || this.#isSetBack(end))
+          await this.#append(end, rows, isUsersDue ? [users] : []);
         if (isUsersDue) this.#usersVersion = users.version;
         this.#fetched = end;
         this.#currentAtMs = beganMs - (upTo - to) / ticksPerMs;
@@ -140,8 +145,10 @@ export class StreamWriter {
         if (to !== null) this.#currentAtMs = this.#nowMs;
         else if (this.lagMs === 0) this.#currentAtMs = Math.min(this.#nowMs, this.#currentAtMs + this.#nowMs - beganMs);
         if (to === null) return;
+        const end = { to, timeMs: this.#cluster.wallMsAt(to) };
+        if (this.#isSetBack(end)) return;
         await this.#inTurn(() => {
-          if (to > this.#fetched.to) this.#fetched = { to, timeMs: this.#cluster.wallMsAt(to) };
+          if (to > this.#fetched.to) this.#fetched = end;
           return Promise.resolve();
         });
       }
@@ -157,6 +164,11 @@ export class StreamWriter {
 
   get #nowMs(): number {
     return this.#cluster.calls.router.nowMs();
+  }
+
+  /** The clock catches up with the versions again, so only a file from before that shows a restore the step. */
+  #isSetBack(end: { to: Version; timeMs: number }): boolean {
+    return end.to > this.#stored && gainsLead(endOf({ to: this.#stored, timeMs: this.#storedTimeMs }), endOf(end));
   }
 
   async #now(): Promise<Version> {
@@ -200,7 +212,7 @@ export class StreamWriter {
     await this.#options.fence?.();
     this.#checkNotStopped();
     this.uploadingBytes = 0;
-    [this.#stored, this.#fetched, this.#header] = [end.to, end, header];
+    [this.#stored, this.#storedTimeMs, this.#fetched, this.#header] = [end.to, end.timeMs, end, header];
     if (++chunk.segments >= (this.#options.chunkSegments ?? chunkSegmentsDefault)) this.endChunk();
   }
 

@@ -20,6 +20,7 @@ async function story() {
     wait: (ms) => world.runFor(+ms),
     jump: (ms) => machine.host.clock.jump(+ms),
     stop: () => machine.close(),
+    kill: () => machine.host.crash(),
     boot: () => machine.boot(3_600_000),
     open: () => settle(machine.open(options)),
     backup: () => settle(machine.continuous.stream.backUp()),
@@ -32,18 +33,20 @@ async function story() {
   const valueAt = (series, at, run?) =>
     settle(pickMoment(series, at, { run }).then(async (found) => (await entriesIn(found.rows()))[0].value));
   /** For each mark, whether a restore is right or refused. A copy on a disk has none of the store's times. */
-  const outcomes = async (series) => {
+  const outcomes = async (series, aheadMs) => {
     const found = [];
     for (const { at, value } of moments) {
-      const restored = await valueAt(series, at).catch((error) => (error.kind ? 'refused' : Promise.reject(error)));
+      const restored = await valueAt(series, new Date(+at + aheadMs)).catch((error) =>
+        error.kind ? 'refused' : Promise.reject(error),
+      );
       found.push(restored === value ? 'right' : restored);
     }
     return found.join(' ');
   };
-  const play = async (text) => {
+  const play = async (text, aheadMs = 0) => {
     for (const [name, argument] of text.split(' ').map((step) => step.split(':'))) await steps[name](argument);
     const { target } = (await new Machine(site, 'reader').boot()).job;
-    return { onS3: await outcomes(target.folder()), onDisk: await outcomes(store.series) };
+    return { onS3: await outcomes(target.folder(), aheadMs), onDisk: await outcomes(store.series, aheadMs) };
   };
   return { play, valueAt, moments, store };
 }
@@ -114,6 +117,18 @@ it.each([
     'right refused refused',
   ],
   [
+    'before a long time without a write',
+    'write open jump:10000 write jump:-10000 wait:2500 mark wait:110000 write stop',
+    'right',
+    'refused',
+  ],
+  [
+    'before a run that is idle for long',
+    'write open stop jump:10000 boot open write stop jump:-10000 boot open mark wait:110000 write stop',
+    'right',
+    'refused',
+  ],
+  [
     'wrongly, and then corrected',
     'write open write mark write jump:-30000 write wait:30000 write jump:30000 write mark write stop',
     'right right',
@@ -133,6 +148,12 @@ it('a clock that is always fast keeps its own times', async () => {
   const { play, valueAt, moments, store } = await story();
   await play('jump:60000 write open write mark write stop boot open write stop');
   expect(await valueAt(store.series, new Date(+moments[0].at + 60_000))).toBe(2);
+});
+
+it('the late copy of a killed writer’s heartbeat does not look like a correction', async () => {
+  const { play } = await story();
+  const text = 'jump:20000 write open write mark write wait:40000 kill wait:30000 boot open write stop';
+  expect(await play(text, 20_000)).toEqual({ onS3: 'right', onDisk: 'right' });
 });
 
 it('a refusal names the versions of both moments', async () => {
