@@ -5,7 +5,7 @@ import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
 import { backUp } from '../../../client/backup/run.ts';
 import { takeOver } from '../../../client/backup/stream/handover.ts';
 import { pickMoment } from '../../../client/backup/stream/pick.ts';
-import { parseHeartbeat } from '../../../client/backup/stream/runs.ts';
+import { parseHeartbeat, readStart, runsIn } from '../../../client/backup/stream/runs.ts';
 import type { DtpError } from '../../../client/wire/errors.ts';
 import { entriesOf } from '../../unit/backup/scene.ts';
 import { Application } from './application.ts';
@@ -400,13 +400,17 @@ export class Life {
     store.downFor.clear();
   }
 
-  /** Nothing can reveal the loss of a run's last file before a later file or a heartbeat names it. */
+  /** Nothing can reveal the loss of a run's last file before a later file, a heartbeat or the next run names it. */
   async #loseFile(): Promise<void> {
-    const { files } = this.#site.store.disk;
+    const { disk, series } = this.#site.store;
+    const { files } = disk;
+    const startsOf = async (runs) => Promise.all((await runs).map((run) => readStart(series, run)));
+    const links = (await this.#site.settle(startsOf(runsIn(series).names()))).flatMap((start) => start?.parent ?? []);
     const paths = [...files.keys()].filter((path) => /\.blocks$|manifest|runs.*(\.changes|run)$/.test(path));
     const isNamed = (path: string): boolean => {
       const [run, end] = [path.split('/').slice(0, 4).join('/'), /-(\d{16})-/.exec(path)?.[1]];
       const { stored = 0 } = parseHeartbeat(files.get(`${run}/heartbeat.json`) ?? null) ?? {};
+      if (links.some(({ branch, changed }) => run.endsWith(`/${branch}`) && changed >= Number(end))) return true;
       return stored >= Number(end) || paths.some((each) => each.startsWith(run) && each.includes(`/${end}-0`));
     };
     const candidates = paths.filter((each) => !each.endsWith('.changes') || isNamed(each));
