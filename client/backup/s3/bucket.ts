@@ -6,6 +6,7 @@ import { XMLParser } from 'fast-xml-parser';
 import type { S3Credentials, S3Options } from '../api-types.ts';
 import { TargetFault } from '../fault.ts';
 import { encryptionHeadersOf, regionPattern, urlOf, type Address } from './address.ts';
+import { Attempts } from './attempts.ts';
 import { credentialSourceOf, type CredentialSource } from './credentials.ts';
 import { Pace } from './pace.ts';
 import { Route, type HttpResponse } from './route.ts';
@@ -24,6 +25,7 @@ export interface Request {
 
 interface Response extends HttpResponse {
   readonly xml?: Xml;
+  readonly route: Route;
   readonly tookMs: number;
 }
 
@@ -55,7 +57,7 @@ const parser = new XMLParser({
 });
 /** S3 reports these with status 400, although they are faults of the connection. */
 const transferErrors = new Set(['RequestTimeout', 'IncompleteBody', 'BadDigest', 'XAmzContentSHA256Mismatch']);
-/** How a route reports that its time limit has passed. */
+/** How an attempt reports that its time limit has passed. */
 const silences = /has stalled|does not answer/;
 const backoffMs = { first: 100, most: 5_000 } as const;
 /** Attempts after an error that is probably a mistake in the settings. */
@@ -118,6 +120,15 @@ export class Bucket {
 
   /** Also resolves for a missing key (404), a failed condition (412) and a range past the end (416). */
   async send(method: 'GET' | 'PUT' | 'DELETE', key: string, request: Request): Promise<Response> {
+    const attempts = new Attempts<Response>(request.signal, (response) => isAnswer(response, request));
+    try {
+      return await this.#repeat(method, key, { ...request, signal: attempts.signal }, attempts);
+    } finally {
+      attempts.end();
+    }
+  }
+
+  async #repeat(method: string, key: string, request: Request, attempts: Attempts<Response>): Promise<Response> {
     const { signal } = request;
     const [name, bytes] = [request.query?.['prefix'] ?? key, request.body?.length ?? 0];
     let [untilMs, doubts, stalls] = [Infinity, 0, 0];
@@ -129,15 +140,17 @@ export class Bucket {
       const stallMs =
         this.#hasAnswered || attempt === 0 ? Math.min(mostMs, this.pace.silenceMsMax(bytes, stalls)) : mostMs;
       const route = this.#routes[attempt % this.#routes.length] as Route;
-      const outcome = await this.#attempt(route, method, key, request, stallMs).catch((error: unknown) => {
-        signal.throwIfAborted();
-        if (error instanceof TargetFault) throw error;
-        const { message, code } = Object(error) as NodeJS.ErrnoException;
-        if (silences.test(message)) stalls++;
-        return message || (code ?? String(error));
-      });
+      const outcome = await attempts
+        .next((onSilence) => this.#attempt(route, method, key, request, { stallMs, onSilence }))
+        .catch((error: unknown) => {
+          signal.throwIfAborted();
+          if (error instanceof TargetFault) throw error;
+          const { message, code } = Object(error) as NodeJS.ErrnoException;
+          if (silences.test(message)) stalls++;
+          return message || (code ?? String(error));
+        });
       if (typeof outcome !== 'string' && isAnswer(outcome, request)) {
-        [this.#hasAnswered, this.#routes] = [true, [route]];
+        [this.#hasAnswered, this.#routes] = [true, [outcome.route]];
         this.pace.answered(`${method} ${name}`, bytes + outcome.body.length, outcome.tookMs);
         return outcome;
       }
@@ -151,11 +164,17 @@ export class Bucket {
         throw this.#fault(last.route, method, name, last.outcome);
       }
       const waitMs = doubledMs(backoffMs.first, attempt, backoffMs.most);
-      await sleep((waitMs * (1 + Math.random())) / 2, undefined, { signal });
+      await attempts.pause(sleep((waitMs * (1 + Math.random())) / 2, undefined, { signal }));
     }
   }
 
-  async #attempt(route: Route, method: string, key: string, request: Request, stallMs: number): Promise<Response> {
+  async #attempt(
+    route: Route,
+    method: string,
+    key: string,
+    request: Request,
+    { stallMs, onSilence }: { stallMs: number; onSilence: () => void },
+  ): Promise<Response> {
     const { signal, query, body, range, condition } = request;
     // Without this header, aws4fetch leaves the body unsigned and the store does not check it.
     const digest = await subtle.digest('SHA-256', (body ?? Buffer.alloc(0)) as Uint8Array<ArrayBuffer>);
@@ -181,8 +200,9 @@ export class Bucket {
       url,
       { method, headers: Object.fromEntries(headers), signal, timeout: stallMs, ca: this.#address.ca },
       body,
+      onSilence,
     );
-    const response = { ...answer, tookMs: performance.now() - beganMs };
+    const response = { ...answer, route, tookMs: performance.now() - beganMs };
     this.#hasAnswered ||= response.status >= 500;
     this.#skewMs = Date.parse(response.headers.date ?? '') - Date.now() || 0;
     const isObject = method === 'GET' && query === undefined && response.status < 300;

@@ -45,8 +45,11 @@ export class Route {
     return this.#proxy === null ? '' : ` through the proxy ${this.#proxy.origin}`;
   }
 
-  /** `fetch` cannot tell a stalled upload from a slow one, and frameworks replace it with a version that caches. */
-  exchange(url: URL, options: Options, body: Uint8Array | undefined): Promise<HttpResponse> {
+  /**
+   * `fetch` cannot tell a stalled upload from a slow one, and frameworks replace it with a version that caches. After
+   * `timeout` of silence, the request fails. With `onSilence`, it calls that instead and stays open.
+   */
+  exchange(url: URL, options: Options, body: Uint8Array | undefined, onSilence?: () => void): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       const transport = url.protocol === 'https:' ? https : http;
       const request = transport.request(url, { ...options, ...this.#proxyOptions(url) }, (response) => {
@@ -59,7 +62,7 @@ export class Route {
         });
       });
       this.#limitConnecting(request, options);
-      request.on('timeout', () => request.destroy(new Error('the connection has stalled')));
+      request.on('timeout', onSilence ?? (() => request.destroy(new Error('the connection has stalled'))));
       request.on('error', reject).end(body);
     });
   }

@@ -47,6 +47,8 @@ export class SimStore {
     const exchange = async <T>(method: string, key: string, request: Request, effect: () => T): Promise<T> => {
       const { signal, fence, body } = request;
       const sent = { machine, method, key, bytes: body?.length ?? 0 };
+      // As in the real bucket, a silent attempt stays open, and the first answer counts.
+      let first = { leftMs: Infinity, tookMs: 0, result: (): T => undefined };
       for (let [failures, stalls] = [0, 0]; failures < 2 && stalls < 5;) {
         await fence?.();
         signal.throwIfAborted();
@@ -58,14 +60,16 @@ export class SimStore {
         if (!isDown && delayMs < Infinity && (!fails || world.random.chance(0.5)))
           world.after(ms + delayMs, () => (result = effect()));
         const [tookMs, limitMs] = [2 * ms + delayMs + (fails ? 200 : 0), pace.silenceMsMax(sent.bytes, stalls)];
-        await sleep(timing, Math.min(tookMs, limitMs), signal);
+        if (!fails && tookMs < first.leftMs) first = { leftMs: tookMs, tookMs, result: () => result };
+        const waitMs = Math.min(tookMs, limitMs, first.leftMs);
+        await sleep(timing, waitMs, signal);
         signal.throwIfAborted();
-        if (tookMs > limitMs) stalls++;
-        else if (fails) failures++;
-        else {
-          pace.answered(`${method} ${key}`, sent.bytes, tookMs);
-          return result;
+        if ((first.leftMs -= waitMs) === 0) {
+          pace.answered(`${method} ${key}`, sent.bytes, first.tookMs);
+          return first.result();
         }
+        if (tookMs > limitMs) stalls++;
+        else failures++;
       }
       throw new TargetFault('output', 'the store is down');
     };

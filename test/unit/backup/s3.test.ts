@@ -92,6 +92,23 @@ it('the first attempt of a request has the short limit, and only silence raises 
   expect(exchange.mock.calls.map(([, { timeout }]) => timeout)).toEqual([2_000, 2_000, 2_000, 4_000]);
 });
 
+it('takes the late answer to a silent attempt, and then closes the repeated one', async () => {
+  const proxy = await startProxy('http://unused.invalid');
+  onTestFinished(() => proxy.close());
+  const replies: ((reply: Reply) => void)[] = [];
+  proxy.handle = () =>
+    new Promise((reply) => {
+      if (replies.push(reply) === 2) replies[0]({ status: 200, body: 'late' });
+    });
+  const exchange = vi.spyOn(Route.prototype, 'exchange');
+  onTestFinished(() => exchange.mockRestore());
+  const bucket = new Bucket(addressOf('b', proxy), { credentials }, 60_000);
+  bucket.pace.silenceMsMax = (_bytes, stalls) => (stalls === 0 ? 200 : 60_000);
+  const { body } = await bucket.send('GET', 'key', { signal: new AbortController().signal });
+  expect(body.toString()).toBe('late');
+  await expect(exchange.mock.results[1].value).rejects.toThrow('aborted');
+});
+
 it('a writer counts as dead only if it has left its own directory unlocked', async () => {
   const [dataDirectory, copy] = [1, 2].map(() => fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-')));
   onTestFinished(() => [dataDirectory, copy].forEach((each) => fs.rmSync(each, { recursive: true })));
