@@ -22,6 +22,7 @@ import {
 } from '../../client/wire/messages/messages.ts';
 import { RangeFlag, type GetAt, type RangeMessage, type Watch } from '../../client/wire/messages/range-messages.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
+import { parseRecord } from '../backup/stream-records.ts';
 import { parseBody } from '../commit/body.ts';
 import { operationKeys } from '../commit/coordinator/operations.ts';
 import type { Rights } from './rights.ts';
@@ -67,7 +68,7 @@ export const permissions = {
   [Tag.watch]: range,
   [Tag.backupLeaves]: backUp,
   [Tag.backupRows]: backUp,
-  [Tag.backupTaken]: backUp,
+  [Tag.backupTaken]: recordBackup,
   // A lease belongs to one session (commit/coordinator/reservations.ts).
   [Tag.giveUp]: anyLogin,
   [Tag.resolve]: unless(hasTicket, admin('ask for the outcome of a transaction without its ticket')),
@@ -123,6 +124,14 @@ function readEach(message: Get | Read | GetAt, { rights }: Principal): string | 
 
 function backUp(_message: unknown, { rights }: Principal): string | null {
   return rights.operate && rights.mayRead('') ? null : 'back up: that needs operate, and read of []';
+}
+
+/** A permit or a refusal can stop the writes of all users. */
+function recordBackup(message: MessageOf<typeof Tag.backupTaken>, principal: Principal): string | null {
+  const record = parseRecord(namesOf(message)['record']);
+  const stopsWrites = Boolean(record?.refusal) || record?.report?.permit !== undefined;
+  const lack = stopsWrites && !principal.rights.mayWrite('') ? 'stop all writes: that needs write of []' : null;
+  return backUp(message, principal) ?? lack;
 }
 
 /** No encoded tuple sorts below this. */

@@ -41,7 +41,7 @@ export interface LastBackupOptions {
   readonly ownCommits: Pick<OwnCommits, 'commit'>;
   readonly topology: Pick<Topology, 'view'>;
   readonly startedAtMs: number;
-  readonly writeFence: Pick<WriteFence, 'renew' | 'adopt'>;
+  readonly writeFence: Pick<WriteFence, 'renew' | 'adopt' | 'withdrawPermits'>;
 }
 
 export class LastBackup {
@@ -100,6 +100,8 @@ export class LastBackup {
     };
     const write = (key: Key, value: string, name?: string): void => commit([[], [key, Buffer.from(value)]], name);
     const wallMs = Math.round(clock.wallMs);
+    // No permit follows if the backup is retired, or if a process of 0.4.0 writes it.
+    if (text === undefined && (lagMs === null || (uint(lagMs) && isWriting !== false))) writeFence.withdrawPermits();
     if (text !== undefined) {
       const record = parseRecord(text);
       if (record === null)
@@ -109,7 +111,7 @@ export class LastBackup {
       // A process that has not noticed the writer yet must not replace its report.
       if (report?.isWriting === false && !facts && live?.isWriting === true && live.sender !== report.sender)
         return client.send([Tag.statusIs, request, {}]);
-      if (report !== undefined && !isOutdated(status.records ?? [], record)) writeFence.renew(name, report);
+      if (report !== undefined && !isOutdated(status.records ?? [], record)) writeFence.renew(name, report, client);
       commit(this.#replacement(withRecord(this.#stored(), record, wallMs)), report ? name : undefined);
     } else if (lagMs === null)
       commit(

@@ -8,6 +8,7 @@ import { addNames, fieldsOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import type { BackupRecord, StreamReport } from '../../client/wire/messages/survey.ts';
 import { parseBody } from '../commit/body.ts';
+import type { Client } from '../commit/client.ts';
 import type { Topology } from '../membership/topology.ts';
 
 export interface WriteFenceOptions {
@@ -17,10 +18,12 @@ export interface WriteFenceOptions {
 
 interface Deadline {
   readonly sender: string | undefined;
+  /** The connection of an embedded database has no heartbeats, so it stays open while its process is paused. */
+  readonly client: Pick<Client, 'open'>;
   /** The monotonic clock stands still while a machine is suspended, so the time of day counts too. */
   readonly monotonicMs: number;
   readonly wallMs: number;
-  /** For how long this node has been running since the deadline, without a report. */
+  /** For how long this node has been running since the deadline, without that connection and without a report. */
   unheardMs: number;
 }
 
@@ -46,13 +49,18 @@ export class WriteFence {
     this.#tickedAtMs = options.machineClock.monotonicMs();
   }
 
-  /** A report without a permit withdraws that of its sender. */
-  renew(name: string, report: StreamReport | null): void {
-    const { permit, sender } = report ?? {};
+  /** A report without a permit withdraws that of its sender. One from the writer withdraws anyone's. */
+  renew(name: string, report: StreamReport | null, client: Deadline['client']): void {
+    const { permit, sender, isWriting } = report ?? {};
     if (permit !== undefined) {
       const monotonicMs = this.#options.machineClock.monotonicMs() + permit.forMs;
-      this.#deadlines.set(name, { sender, monotonicMs, wallMs: permit.untilMs, unheardMs: 0 });
-    } else if (this.#deadlines.get(name)?.sender === sender) this.#deadlines.delete(name);
+      this.#deadlines.set(name, { sender, client, monotonicMs, wallMs: permit.untilMs, unheardMs: 0 });
+    } else if (isWriting === true || this.#deadlines.get(name)?.sender === sender) this.#deadlines.delete(name);
+    this.#release();
+  }
+
+  withdrawPermits(): void {
+    this.#deadlines.clear();
     this.#release();
   }
 
@@ -85,8 +93,10 @@ export class WriteFence {
     const nowMs = this.#options.machineClock.monotonicMs();
     const runningMs = Math.min(tickMsMax, nowMs - this.#tickedAtMs);
     this.#tickedAtMs = nowMs;
-    for (const [name, deadline] of this.#deadlines)
-      if (this.#hasPassed(deadline) && (deadline.unheardMs += runningMs) > unheardMsMax) this.#deadlines.delete(name);
+    for (const [name, deadline] of this.#deadlines) {
+      if (deadline.client.open || !this.#hasPassed(deadline)) continue;
+      if ((deadline.unheardMs += runningMs) > unheardMsMax) this.#deadlines.delete(name);
+    }
     this.#release();
   }
 
