@@ -113,7 +113,7 @@ export class Closing {
     await monitor.look();
     await stream.writer.catchUp();
     this.#isStored = !stream.hasGap;
-    await stream.finish();
+    await stream.finish(monitor.standbys);
     this.#isStored = true;
     // Without a volume or a standby, this is the last chance to replace a lost file. The next attempt does that.
     if (this.#options.checksFiles && !monitor.hasStandby) await stream.checkFiles();
@@ -132,6 +132,8 @@ export class Closing {
     const hasTried = last !== undefined && last.atMs >= this.#beganMs;
     this.#isStored =
       isDrill || (monitor.isStandby ? hasTried && last.error instanceof TargetBusy : !monitor.hasUnstored);
+    // Without it, a restore only warns.
+    if (this.#isStored && !monitor.isStandby) await monitor.signOff().catch(() => {});
     const refusal = refusalIn(all.filter(({ name }) => name === this.#target.name));
     this.#failure = refusal ?? this.#failure;
     return this.#isStored || (hasTried && (last.error instanceof NotOwner || refusal !== undefined));

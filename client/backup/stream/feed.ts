@@ -76,7 +76,13 @@ export async function awaitFlush({ calls }: RawCluster, served: Version): Promis
 /** Whether the row only says that a worker of a queue is alive. No such worker runs in a restored database. */
 export function isSignOfLife({ key, value }: Row): boolean {
   if (value === null || !key.startsWith(featureRange.from)) return false;
-  const parts = decodeKey(key) as readonly unknown[];
+  let parts: readonly unknown[];
+  try {
+    parts = decodeKey(key) as readonly unknown[];
+  } catch {
+    // Nodes accept any bytes as a key.
+    return false;
+  }
   const hasWorkers = ['queue', 'saga', 'workflow'].includes(featureOf(parts)?.feature ?? '');
   return hasWorkers && (parts[0] as unknown[])[3] === 'control' && parts[1] === 'lease';
 }

@@ -9,7 +9,7 @@ import { inTurns } from '../timing.ts';
 import { hasCode, readChanges, reportLag } from './feed.ts';
 import type { WritePermit } from './permit.ts';
 import { readRecords, restoreRecord, tryRecord, type Records } from './records.ts';
-import { registerStandby } from './standbys.ts';
+import { registerStandby, signOff } from './standbys.ts';
 import type { Stream } from './stream.ts';
 
 export interface MonitorOptions {
@@ -45,7 +45,7 @@ export class Monitor {
   lease: Lease | undefined;
   /** Both as of the last `look`. */
   records: Records | undefined;
-  hasStandby = false;
+  standbys: readonly string[] = [];
   readonly #cluster: RawCluster;
   readonly #target: Target;
   readonly #options: MonitorOptions;
@@ -53,6 +53,7 @@ export class Monitor {
   readonly #reports = inTurns();
   readonly #looks = inTurns();
   #stream: Stream | undefined;
+  #hasStoodBy = false;
   /** While no run is going: nothing has changed from `stored` up to `checked`, or has since the time `sinceMs`. */
   #unstored: { stored: Version | undefined; checked: Version | undefined; sinceMs: number } | undefined;
   #reported = { atMs: -Infinity, state: '' };
@@ -79,6 +80,10 @@ export class Monitor {
   /** The age of the oldest write that cannot be restored. */
   get lagMs(): number {
     return Math.max(0, Math.round(this.#stream?.lagMs ?? this.#target.nowMs - (this.#unstored?.sinceMs ?? Infinity)));
+  }
+
+  get hasStandby(): boolean {
+    return this.standbys.length > 0;
   }
 
   get hasUnstored(): boolean {
@@ -116,7 +121,8 @@ export class Monitor {
       const { line, at } = await cluster.origin();
       const records = await this.#reports(async () => (this.records = await readRecords(cluster, line)));
       this.#lookedAtMs = nowMs;
-      this.hasStandby = await registerStandby(cluster, records, {
+      this.#hasStoodBy ||= this.isStandby;
+      this.standbys = await registerStandby(cluster, records, {
         target: this.#target,
         sender: this.#options.sender,
         isStandby: this.isWriting || this.isLeaving ? false : this.isStandby || undefined,
@@ -140,16 +146,22 @@ export class Monitor {
     });
   }
 
+  /** For a process that stops after the writer, with all changes stored. */
+  async signOff(): Promise<void> {
+    const run = this.records?.facts.get(this.#target.name)?.positions?.[0]?.run;
+    if (this.#hasStoodBy && run !== undefined) await signOff(this.#target.stored, run, this.#options.sender);
+  }
+
   /** Stores the lag and the writer's position in the database. Resolves to false if it cannot. */
   report(): Promise<boolean> {
     return this.#reports(async () => {
       const { lagMs, isWriting, problem } = this;
       const { name, path, nowMs } = this.#target;
-      const facts = this.#stream?.writer.nextFacts();
+      const facts = this.#stream && { ...this.#stream.writer.nextFacts(), hasGap: this.#stream.hasGap };
       const words = { target: path.slice(-500), ...(problem !== undefined && { problem: problem.slice(0, 1_000) }) };
       const { lagMsMax, sender } = this.#options;
       const permit = this.#permit?.next(this.lease, () => void this.report().catch(() => {}));
-      const more = { ...words, ...(permit && { permit }), ...(this.#stream?.hasGap === true && { hasGap: true }) };
+      const more = { ...words, ...(permit && { permit }) };
       const [report, lease] = [{ lagMs, lagMsMax, sender, isWriting, ...more }, this.lease?.id];
       this.#reported = { atMs: nowMs, state: this.#state };
       return tryRecord(this.#cluster, { name, report, ...(facts && { facts }), ...(lease !== undefined && { lease }) });

@@ -12,6 +12,7 @@ import { Moment } from './moment.ts';
 import { plansFor } from './plan.ts';
 import type { Cut } from './runs.ts';
 import { spansOf } from './spans.ts';
+import { hasMissingStandby } from './standbys.ts';
 import { diskHeartbeatMs } from './writer.ts';
 
 export interface PickOptions {
@@ -28,9 +29,15 @@ export interface PickOptions {
 export type Picked = Backup & { cut?: Cut; contents?: Contents; warning?: string | undefined };
 
 const pollMs = 1_000;
+/** A writer that prunes during each attempt must not keep a restore from reporting damage. */
+const attemptsMax = 8;
 
 /** Without `at`, the newest moment. */
-export async function pickMoment(series: Folder, at?: At, options: PickOptions = {}): Promise<Picked> {
+export function pickMoment(series: Folder, at?: At, options: PickOptions = {}): Promise<Picked> {
+  return pickWithin(attemptsMax, series, at, options);
+}
+
+async function pickWithin(attempts: number, series: Folder, at: At | undefined, options: PickOptions): Promise<Picked> {
   let catalog = await Catalog.of(series);
   if ((await catalog.isEmpty()) && options.run === undefined) return checked(await pickBackup(series, at), options);
   let located = await locate(catalog, at, options.run);
@@ -41,8 +48,8 @@ export async function pickMoment(series: Folder, at?: At, options: PickOptions =
   const built = located && (await build(catalog, located, options));
   if (built instanceof Backup) return built;
   // The writer may have pruned the base meanwhile.
-  if (built !== null && (await Catalog.of(series)).backups[0] !== catalog.backups[0])
-    return pickMoment(series, at, options);
+  if (built !== null && attempts > 1 && (await Catalog.of(series)).backups[0] !== catalog.backups[0])
+    return pickWithin(attempts - 1, series, at, options);
   throw await refusal(catalog, at, built);
 }
 
@@ -83,9 +90,10 @@ async function build(catalog: Catalog, { cut, point }: Located, options: PickOpt
 async function warningOf(catalog: Catalog, { cut, point }: Located): Promise<string | undefined> {
   const branch = await catalog.branch(cut.branch);
   const tail = branch?.isRun === true ? await catalog.tail(branch) : null;
-  if (tail?.isFinal !== false || point.instant < tail.end.instant) return undefined;
+  if (tail === null || point.instant < tail.end.instant) return undefined;
+  if (tail.isFinal && !(await hasMissingStandby(catalog, cut.branch))) return undefined;
   return (
-    `The backup in ${catalog.series.path} did not end cleanly: its writer on ${branch?.start?.host ?? 'another machine'} ` +
+    `The backup in ${catalog.series.path} did not end cleanly: a process on ${branch?.start?.host ?? 'another machine'} ` +
     `was killed, could not store its last changes, or is still running. Writes after ${point.time} may be missing.`
   );
 }

@@ -7,10 +7,11 @@ import { streamReportMs } from '../../wire/messages/survey.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
 import { TargetBusy } from '../fault.ts';
+import type { Folder } from '../folder.ts';
 import type { Target } from '../target.ts';
 import type { Catalog } from './catalog.ts';
 import { tryRecord, type Position, type Records } from './records.ts';
-import { readHeartbeat } from './runs.ts';
+import { readHeartbeat, runsIn, type Heartbeat } from './runs.ts';
 
 /** The time in which a standby notices a free lock and takes it. */
 export const reservedMs = 5_000;
@@ -48,12 +49,12 @@ interface Registration {
   readonly now: Version;
 }
 
-/** Resolves to whether another process stands by. If two updates collide, the next call repeats the lost one. */
+/** Resolves to the other processes that stand by. If two updates collide, the next call repeats the lost one. */
 export async function registerStandby(
   cluster: RawCluster,
   { facts, line, isKept }: Records,
   { target, sender, isStandby, now }: Registration,
-): Promise<boolean> {
+): Promise<string[]> {
   const name = `${target.name} standbys`;
   const ageMs = (version: Version): number => (now - version) / ticksPerMs;
   const { [sender]: own, ...rest } = facts.get(name)?.standbys ?? {};
@@ -63,5 +64,27 @@ export async function registerStandby(
     const standbys = { ...Object.fromEntries(others), ...(renews && { [sender]: now }) };
     await tryRecord(cluster, { name, facts: { epoch: 0, serial: 0, line, standbys } });
   }
-  return others.length > 0;
+  return others.map(([other]) => other);
+}
+
+/** The processes that stood by at the end of a run may have written after it. */
+export interface LastHeartbeat extends Heartbeat {
+  readonly standbys?: readonly string[];
+}
+
+const signOffName = (sender: string): string => `signed-off-${sender}`;
+
+/** Records that a standby has stopped without a write that the run lacks. A file of its own needs no lock. */
+export function signOff(series: Folder, run: string, sender: string): Promise<void> {
+  return runsIn(series).folder(run).write(signOffName(sender), Buffer.from(sender));
+}
+
+/** Whether a process stood by at the end of the run, and has neither begun the next run nor signed off. */
+export async function hasMissingStandby({ series, runs }: Catalog, run: string): Promise<boolean> {
+  const heartbeat: LastHeartbeat | null = run === runs.at(-1) ? await readHeartbeat(series, run) : null;
+  if (heartbeat?.standbys === undefined) return false;
+  const names = await runsIn(series.stored ?? series)
+    .folder(run)
+    .names();
+  return heartbeat.standbys.some((sender) => !names.includes(signOffName(sender)));
 }

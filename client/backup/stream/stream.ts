@@ -50,6 +50,7 @@ export class Stream {
   /** Set while a lost file keeps the stored changes from being restored. */
   #gapSinceMs = Infinity;
   #isFinishing = false;
+  #standbysAtEnd: readonly string[] = [];
   readonly #failing = new Set<() => Promise<void>>();
 
   /** The job's target holds the stream's lock. */
@@ -95,11 +96,11 @@ export class Stream {
   }
 
   /** Resolves when every write that was acknowledged before the call can be restored, and marks the run as ended. */
-  async finish(): Promise<void> {
+  async finish(standbys: readonly string[] = []): Promise<void> {
     if (this.hasGap) await this.backUp();
     this.#gapSinceMs = Infinity;
     await this.writer.catchUp();
-    this.#isFinishing = true;
+    [this.#isFinishing, this.#standbysAtEnd] = [true, standbys];
     await this.#options.record();
     // The changes are safe without it.
     await this.#beat().catch(() => {});
@@ -149,6 +150,7 @@ export class Stream {
       return writeHeartbeat(stored, {
         ...this.writer.heartbeat,
         isFinal,
+        ...(this.#standbysAtEnd.length > 0 && { standbys: this.#standbysAtEnd }),
         ...(this.writer.isStopped && { isSealed: true }),
         ...(this.#options.hasStandby() && { reservedUntilMs }),
       });

@@ -19,7 +19,7 @@ export function flushStateOf(status: BackupStatus | undefined, at: Version): Flu
   if (source?.startsWith(drillPrefix) === true) return 'drill';
   if (refusalIn(records) !== undefined) return 'displaced';
   if (lagMs === undefined) return 'absent';
-  const has = ({ report, facts }: BackupRecord): boolean => (facts?.stored ?? 0) >= at && report?.hasGap !== true;
+  const has = ({ facts }: BackupRecord): boolean => (facts?.stored ?? 0) >= at && facts?.hasGap !== true;
   // The report without a name has no position.
   const running = records.filter(({ name, report }) => name !== '' && report && report.isSilent !== true);
   return records.some(has) && running.every(has) ? 'stored' : 'waiting';

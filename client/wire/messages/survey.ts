@@ -62,8 +62,6 @@ export interface StreamReport {
   readonly isWriting: boolean;
   /** Why the changes are not being stored. */
   readonly problem?: string;
-  /** A file is lost, so the stored changes cannot be restored. */
-  readonly hasGap?: boolean;
   /** Only from a backup that `open` has started on an embedded database. */
   readonly permit?: Permit;
   /** Set by the node if the reports have stopped. */
@@ -89,6 +87,8 @@ export interface BackupRecord {
     readonly serial: number;
     /** Every change up to this version is in the store. */
     readonly stored?: number;
+    /** A file is lost, so the stored changes cannot be restored. */
+    readonly hasGap?: boolean;
   };
   /** The ID of the lease with which a process of this database has last written to the series. */
   readonly lease?: string;

@@ -2,11 +2,16 @@
 import { createHash } from 'node:crypto';
 import { beforeAll, expect, it } from 'vitest';
 import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
+import { isSignOfLife } from '../../../client/backup/stream/feed.ts';
+import { pickMoment } from '../../../client/backup/stream/pick.ts';
 import { queue } from '../../../client/index.ts';
+import { featureRange } from '../../../client/wire/placement/feature-range.ts';
 import { useVirtualTime } from './machine.ts';
+import { Process, useNoSettings } from './process.ts';
 import { production } from './production.ts';
 
 beforeAll(useVirtualTime);
+beforeAll(useNoSettings);
 
 const isSegment = ({ method, key }): boolean => method === 'PUT' && key.endsWith('.changes');
 
@@ -82,6 +87,50 @@ it.each(['closed', 'killed'])('the next machine warns if the last one was not cl
   const fresh = await boot('fresh');
   await settle(fresh.open());
   expect(/warning: .*did not end cleanly/.test(fresh.messages.join())).toBe(how === 'killed');
+});
+
+it.each(['closed', 'killed'])('a restore warns if a standby was not closed after the writer: %s', async (how) => {
+  const site = await production();
+  const { owner, store, settle } = site;
+  const standby = await Process.start(site, owner);
+  await settle(standby.open());
+  // The pause keeps it from taking over.
+  standby.host.process.pause(3_000);
+  expect(await owner.stop()).toBe(true);
+  if (how === 'killed') standby.kill();
+  else expect(await standby.close()).toBe(true);
+  expect((await pickMoment(store.series)).warning !== undefined).toBe(how === 'killed');
+});
+
+it('a restore reports damage although the oldest backup changes during each attempt', async () => {
+  const { store, owner, settle } = await production();
+  await settle(owner.db.set('a', 2).then(() => owner.db.flushBackup()));
+  await owner.close();
+  for (const key of store.disk.files.keys()) if (key.endsWith('.blocks')) store.disk.files.delete(key);
+  const { series } = store;
+  const names = series.names.bind(series);
+  let listings = 0;
+  series.names = async () => {
+    if (++listings > 100) throw new Error('no end');
+    return [`000000-${2100 + listings}-01-01T00-00-00Z`, ...(await names())];
+  };
+  await expect(pickMoment(series)).rejects.toMatchObject({ kind: 'damaged' });
+  expect(listings).toBeGreaterThan(8);
+});
+
+it('flushBackup does not resolve during a gap, also after the run has ended', async () => {
+  const { store, owner, settle } = await production();
+  await settle(owner.db.set('b', 2).then(() => owner.db.flushBackup()));
+  for (const key of store.disk.files.keys()) if (key.endsWith('.changes')) store.disk.files.delete(key);
+  store.delayMs = ({ method, key }) => (method === 'PUT' && key.endsWith('.blocks') ? Infinity : 0);
+  await settle(owner.continuous.stream.checkFiles());
+  const flushing = owner.db.flushBackup({ timeoutMs: 30_000 }).catch(({ code }) => code);
+  expect(await owner.stop()).toBe(false);
+  expect(await settle(flushing)).toBe('backup-unavailable');
+});
+
+it('a malformed key among the feature rows is stored like any other', () => {
+  expect(isSignOfLife({ key: `${featureRange.from}\x7f`, value: Buffer.alloc(0), version: 1 })).toBe(false);
 });
 
 it('earlier starts and backups cost close no request, and open one for each start since the last backup', async () => {
