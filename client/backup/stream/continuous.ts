@@ -125,8 +125,12 @@ export class Continuous {
     try {
       await this.#closing.run();
     } finally {
-      // Otherwise the writes of the processes that stay would wait for a permit.
-      if (this.#guard?.permit !== undefined && this.#monitor?.hasStandby === false && this.#monitor.isReporting) {
+      // Otherwise the writes of the processes that stay would wait for a permit. If it is contested, they should.
+      if (
+        this.#guard?.permit?.isContested === false &&
+        this.#monitor?.hasStandby === false &&
+        this.#monitor.isReporting
+      ) {
         this.#guard.stop();
         await this.#monitor.report();
       }

@@ -89,6 +89,19 @@ it('acknowledges nothing while the new machine is restoring, and goes on if that
   expect(await values()).toEqual([3]);
 });
 
+it('close does not release the writes that wait for the new machine', async () => {
+  const { world, store, owner, boot, settle } = await production();
+  const fresh = await boot('fresh');
+  owner.host.process.pause(65_000);
+  store.delayMs = ({ machine, key }) => (machine === 'fresh' && key.endsWith('.blocks') ? Infinity : 0);
+  fresh.open().catch(() => {});
+  await world.runFor(65_000);
+  const writing = owner.db.set('a', 2, { timeoutMs: 12_000 }).catch(({ code }) => code);
+  await world.runFor(2_000);
+  await owner.stop();
+  expect(await settle(writing)).toBe('unavailable');
+});
+
 it('refuses writes as soon as the store is back, if it was cut off and replaced', async () => {
   const { world, store, owner, boot, settle } = await production();
   store.downFor.add('owner');
