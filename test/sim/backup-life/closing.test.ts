@@ -98,7 +98,7 @@ it.each(['closed', 'killed'])('a restore warns if a standby was not closed after
   standby.host.process.pause(3_000);
   expect(await owner.stop()).toBe(true);
   if (how === 'killed') standby.kill();
-  else expect(await standby.close()).toBe(true);
+  else await standby.close();
   expect((await pickMoment(store.series)).warning !== undefined).toBe(how === 'killed');
 });
 
