@@ -4,6 +4,7 @@ import { beforeAll, expect, it } from 'vitest';
 import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
 import { isSignOfLife } from '../../../client/backup/stream/feed.ts';
 import { pickMoment } from '../../../client/backup/stream/pick.ts';
+import { RunEnded } from '../../../client/backup/stream/stream.ts';
 import { queue } from '../../../client/index.ts';
 import { featureRange } from '../../../client/wire/placement/feature-range.ts';
 import { useVirtualTime } from './machine.ts';
@@ -119,13 +120,15 @@ it('a restore reports damage although the oldest backup changes during each atte
 });
 
 it('flushBackup does not resolve during a gap, also after the run has ended', async () => {
-  const { store, owner, settle } = await production();
+  const { world, store, owner, settle } = await production();
   await settle(owner.db.set('b', 2).then(() => owner.db.flushBackup()));
   for (const key of store.disk.files.keys()) if (key.endsWith('.changes')) store.disk.files.delete(key);
   store.delayMs = ({ method, key }) => (method === 'PUT' && key.endsWith('.blocks') ? Infinity : 0);
   await settle(owner.continuous.stream.checkFiles());
   const flushing = owner.db.flushBackup({ timeoutMs: 30_000 }).catch(({ code }) => code);
-  expect(await owner.stop()).toBe(false);
+  await world.runFor(2_000);
+  owner.continuous.stream.writer.catchUp = () => Promise.reject(new RunEnded());
+  await settle(owner.db.set('c', 3));
   expect(await settle(flushing)).toBe('backup-unavailable');
 });
 
