@@ -20,9 +20,9 @@ import {
   type Read,
   type Resolve,
 } from '../../client/wire/messages/messages.ts';
+import { parseRecord } from '../../client/wire/messages/backup-record.ts';
 import { RangeFlag, type GetAt, type RangeMessage, type Watch } from '../../client/wire/messages/range-messages.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
-import { parseRecord } from '../backup/stream-records.ts';
 import { parseBody } from '../commit/body.ts';
 import { operationKeys } from '../commit/coordinator/operations.ts';
 import type { Rights } from './rights.ts';

@@ -1,4 +1,5 @@
 /** What backups and restores report about themselves. System keys take it to every node. */
+import { parseRecord } from '../../client/wire/messages/backup-record.ts';
 import { uint } from '../../client/wire/messages/field-types.ts';
 import { namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
@@ -18,7 +19,7 @@ import type { Levels } from '../membership/levels.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Notices } from '../reserved/notices.ts';
 import type { OwnCommits } from '../reserved/own-commits.ts';
-import { isOutdated, parseRecord, withRecord, type StoredRecord } from './stream-records.ts';
+import { isOutdated, withRecord, type StoredRecord } from './stream-records.ts';
 import type { WriteFence } from './write-fence.ts';
 
 /** Milliseconds since 1970, in decimal digits. */

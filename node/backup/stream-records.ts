@@ -1,5 +1,4 @@
 /** What each continuous backup has last reported, and the facts that it keeps in the database. */
-import { uint } from '../../client/wire/messages/field-types.ts';
 import type { BackupRecord } from '../../client/wire/messages/survey.ts';
 
 export interface StoredRecord extends BackupRecord {
@@ -8,26 +7,6 @@ export interface StoredRecord extends BackupRecord {
 }
 
 const recordsMax = 16;
-const lengthMax = 4_000;
-
-/** Null if the text is not a record. */
-export function parseRecord(text: unknown): BackupRecord | null {
-  if (typeof text !== 'string' || text.length > lengthMax) return null;
-  try {
-    const record = JSON.parse(text) as BackupRecord;
-    const { name, report, facts, refusal } = record;
-    const numbers = [
-      ...(report ? [report.lagMs, report.lagMsMax] : []),
-      ...(report?.permit === undefined ? [] : [report.permit.forMs, report.permit.untilMs]),
-      ...(facts ? [facts.epoch, facts.serial] : []),
-      ...(refusal ? [refusal.epoch] : []),
-    ];
-    const texts = [name, ...(refusal ? [refusal.message] : [])];
-    return texts.every((each) => typeof each === 'string') && numbers.every((each) => uint(each)) ? record : null;
-  } catch {
-    return null;
-  }
-}
 
 /** Whether the record is a delayed message, or one from a former writer. */
 export function isOutdated(records: readonly BackupRecord[], { name, facts: given }: BackupRecord): boolean {

@@ -112,7 +112,8 @@ async function expectFirstLevel(cluster: TestCluster, db: Database): Promise<voi
   }
 }
 
-describe.each(releases)('a cluster of %s', (release) => {
+// The first release has the only store format that needs a migration.
+describe.each([firstRelease, ...testedReleases(...releases.slice(1))])('a cluster of %s', (release) => {
   it('that was stopped resumes with its data, also from a recovery point', async () => {
     const { archive, cluster } = await unpack(release, 'closed.data');
     const first = await up(cluster);
