@@ -99,8 +99,8 @@ room(
 // Commands rewrite the keyrings of backups too.
 room('keyrings', '^node/encryption/(keyring-file|find-data)[.]ts$', 'client/wire', 'claims');
 room('invariant', '^node/invariant[.]ts$', 'client/wire');
-room('standstill', '^node/standstill[.]ts$');
-const ground = ['client/wire', 'invariant'];
+room('own-pauses', '^node/own-pauses[.]ts$', 'client/wire');
+const ground = ['client/wire', 'invariant', 'own-pauses'];
 room('runtime', `^node/runtime/(?!${claims})`, ...ground, 'claims', 'client/config', 'dashboard/site');
 // The counters that components update. node/metrics reads the components.
 room('counters', '^node/counters/', ...ground, 'runtime');
@@ -145,14 +145,14 @@ room('commit/core', '^node/commit/(core|flow-parts)[.]ts$', ...replica, 'recover
 const coordinator = [...replica, 'recovery', 'reads', 'coordinator', 'commit/core'];
 // These components inspect all stages of a commit.
 room('reserved', '^node/reserved/', ...coordinator);
-room('ranges', '^node/ranges/', ...replica, 'recovery', 'reads', 'anti-entropy', 'standstill');
+room('ranges', '^node/ranges/', ...replica, 'recovery', 'reads', 'anti-entropy');
 room('backup', '^node/backup/', ...coordinator, 'reserved', 'ranges');
 room('expiry', '^node/expiry/', ...coordinator, 'reserved', 'anti-entropy');
 room('ledger', '^node/ledger/', ...coordinator, 'reserved', 'ranges');
 room('schemas', '^node/schemas/', ...coordinator, 'reserved', 'backup', 'ledger');
 room('moves', '^node/moves/', ...coordinator, 'reserved', 'rejoin', 'anti-entropy');
 // Self-healing plans its membership changes as an operator's client does.
-room('healing', '^node/healing/', ...rooms.moves.imports, 'moves', 'client/admin', 'text', 'standstill');
+room('healing', '^node/healing/', ...rooms.moves.imports, 'moves', 'client/admin', 'text');
 room('access', '^node/access/', ...coordinator, 'clients', 'reserved', 'moves');
 room('audit', '^node/audit/', ...coordinator, 'clients', 'access');
 room('status', '^node/status/', ...coordinator, 'anti-entropy', 'access', 'clients', 'reserved', 'moves');
@@ -180,7 +180,7 @@ const all = [
   'access',
   'clients',
 ];
-room('node', '^node/(?!(config|invariant|main|standstill)[.]ts$)[^/]+$', ...all, 'standstill');
+room('node', '^node/(?!(config|invariant|main|own-pauses)[.]ts$)[^/]+$', ...all);
 room('salvage', '^node/salvage/', ...all);
 room('encryption', '^node/encryption/(?!(keyring-file|find-data)[.]ts$)', ...storage, 'claims', 'keyrings');
 const hosting = [...logic, 'node', 'claims', 'client/config', 'keyrings', 'encryption'];

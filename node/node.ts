@@ -37,7 +37,6 @@ import { answer } from './http/probes.ts';
 import { Readiness } from './http/readiness.ts';
 import { assemble, type Parts } from './parts.ts';
 import type { Listener, Runtime, WebAnswer, WebRequest } from './runtime/runtime.ts';
-import { Standstill } from './standstill.ts';
 import { Kind, type ViewRecord } from './store/records.ts';
 import { Store, type JournalOwner } from './store/store.ts';
 import { levelOfLists } from './store/identity/stored-placement.ts';
@@ -82,7 +81,6 @@ export class Node {
   #stopping = false;
   /** From the wish that it stop until it does. */
   #handover: Handover | null = null;
-  readonly #standstill = new Standstill();
 
   constructor(runtime: Runtime, config: ClusterConfig, id: string) {
     this.#runtime = runtime;
@@ -474,7 +472,8 @@ export class Node {
     const next = [this.#config.timing.tickIntervalMs, () => this.#tick()] as const;
     this.#timer = this.#runtime.tickAfter?.(...next) ?? this.#runtime.after(...next);
     this.#loopback.during(() => {
-      const standstillMs = this.#standstill.lookAt(this.#nowMs());
+      this.#part.pauses.measure(this.#nowMs());
+      const { standstillMs } = this.#part.pauses;
       if (standstillMs > 0) {
         this.#runtime.log.warn({ standstillMs: Math.round(standstillMs) }, 'this node stood still');
         this.#part.exchangeWithAll();

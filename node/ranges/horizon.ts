@@ -16,7 +16,7 @@ import type { HybridClock } from '../commit/clock.ts';
 import type { HistorySettings } from '../config.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
-import { Standstill } from '../standstill.ts';
+import type { OwnPauses } from '../own-pauses.ts';
 import type { Store } from '../store/store.ts';
 import type { ClosedTimestamps } from './closed-timestamps.ts';
 
@@ -27,6 +27,7 @@ export interface HorizonOptions extends HistorySettings {
   readonly closedTimestamps: Pick<ClosedTimestamps, 'servableUpTo'>;
   readonly outbox: Outbox;
   readonly nowMs: () => number;
+  readonly pauses: Pick<OwnPauses, 'standstillsMsAt'>;
   readonly freeBytes: () => number;
 }
 
@@ -48,8 +49,8 @@ export class Horizon {
   readonly #options: HorizonOptions;
   readonly #samples: Timed[] = [];
   readonly #holds: Timed[] = [];
-  readonly #standstill = new Standstill();
   readonly #storedHorizon: Version;
+  #discountedMs = 0;
   #windowBegin: Version;
   #backup = { untilMs: 0, bytesMax: 0 };
   #lastHold = { atMs: Number.NEGATIVE_INFINITY, timestamp: 0, isBackup: false };
@@ -127,7 +128,8 @@ export class Horizon {
 
   /** No reader can renew its hold while this node stands still, for example because it waits for its disk. */
   #discountPause(): void {
-    const pausedMs = this.#standstill.lookAt(this.#options.nowMs());
+    const pausedMs = this.#options.pauses.standstillsMsAt(this.#options.nowMs()) - this.#discountedMs;
+    this.#discountedMs += pausedMs;
     for (const hold of this.#holds) hold.atMs += pausedMs;
     this.#backup.untilMs += pausedMs;
   }

@@ -15,6 +15,7 @@ import { Nemesis } from './nemesis.ts';
 import { operate } from './operator.ts';
 import { clientName, type ClientPlan } from './plan/clients.ts';
 import { crowdName } from './plan/crowds.ts';
+import { withKnobs } from './plan/knobs.ts';
 import { drawPlan, type Plan, type PlanOptions } from './plan/plan.ts';
 import { hasOnlyChanges, hasOnlyStops } from './plan/stops.ts';
 import { checkSurvival } from './survival.ts';
@@ -93,10 +94,12 @@ export function runSeed({ traced, makeNode, ...options }: RunOptions): Promise<R
 }
 
 /** Runs a plan as it is. */
-export async function runPlan(plan: Plan, watching: Watching = {}): Promise<Report> {
-  const run = new Run(plan, watching);
-  await run.make(watching.brief ?? false);
-  return run.report();
+export function runPlan(plan: Plan, watching: Watching = {}): Promise<Report> {
+  return withKnobs(plan.knobs ?? {}, async () => {
+    const run = new Run(plan, watching);
+    await run.make(watching.brief ?? false);
+    return run.report();
+  });
 }
 
 class Run {

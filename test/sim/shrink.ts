@@ -31,6 +31,7 @@ export async function shrink(failing: Plan, stillFails: StillFails, runsMax = ru
     await dropParts(() => smallest.injections, (injections) => attempt({ ...smallest, injections }));
     if (smallest.clients.length > 1) await dropParts(() => smallest.clients, (clients) => (clients.length > 0 ? attempt({ ...smallest, clients }) : Promise.resolve(false)));
     if (smallest.protocols.length > 1) await dropParts(() => smallest.protocols, (protocols) => (protocols.length > 0 ? attempt({ ...smallest, protocols }) : Promise.resolve(false)));
+    await dropParts(() => Object.entries(smallest.knobs ?? {}), (left) => attempt({ ...smallest, knobs: Object.fromEntries(left) }));
     await fewerOperations(() => smallest, attempt);
     await shorter(() => smallest, attempt);
     await plainer(() => smallest, attempt);

@@ -5,6 +5,7 @@
  * votes have lately taken. At the start of a burst no vote is late yet, but heartbeats already wait in the same queues. A dead or
  * frozen node raises neither measure, and so gets only the configured time.
  */
+import { knobs } from '../../../client/wire/knobs.ts';
 import type { Group } from '../../membership/topology.ts';
 
 export interface TimeoutsOptions {
@@ -13,9 +14,6 @@ export interface TimeoutsOptions {
   readonly queueMs: (node: string) => number | undefined;
 }
 
-/** A commit takes up to two round trips, and the queues may double meanwhile. */
-const factor = 4;
-const stretchedMsMax = 30_000;
 const halfLifeMsMin = 500;
 
 export class Timeouts {
@@ -31,7 +29,7 @@ export class Timeouts {
   answered(sinceMs: number): void {
     const nowMs = this.#options.nowMs();
     if (nowMs - sinceMs <= this.#recentMs(nowMs)) return;
-    this.#peakMs = Math.min(nowMs - sinceMs, stretchedMsMax / factor);
+    this.#peakMs = Math.min(nowMs - sinceMs, knobs.timeouts.msMax / knobs.timeouts.factor);
     this.#peakAtMs = nowMs;
   }
 
@@ -43,7 +41,7 @@ export class Timeouts {
       const queues = members.flatMap((member) => queueMs(member) ?? []).sort((a, b) => a - b);
       slowestMs = Math.max(slowestMs, queues[majority - 1] ?? 0);
     }
-    return Math.min(stretchedMsMax, factor * slowestMs);
+    return Math.min(knobs.timeouts.msMax, knobs.timeouts.factor * slowestMs);
   }
 
   /** The least time to wait for the decision of a connected coordinator. */

@@ -23,6 +23,7 @@ import { drawConditions, drawSites, longLatencyMs, slownessOf, withColdTables, t
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
 import { withEncryption } from './encryption.ts';
 import { drawUnequalDistances, endorsedScale, withEndorsements } from './endorsed.ts';
+import { drawKnobs, type KnobValues } from './knobs.ts';
 import { drawSmallCluster, orderEntryChance, previousReleaseChance, tickIntervalMs, withFewCalls } from './order-entry.ts';
 import { drawHistory, drawReaders, type ReaderPlan } from './past.ts';
 import { absenceFaults, durationWithHealingMs, selfHealingChance, withSelfHealing } from './self-healing.ts';
@@ -45,6 +46,8 @@ export interface Plan {
   /** How long clients work and faults happen; less if all clients are done before. */
   readonly durationMs: number;
   readonly injections: readonly Injection[];
+  /** The constants that differ from the shipped ones. A drawn plan has none if faults are named. */
+  readonly knobs?: KnobValues;
 }
 
 /** What is told instead of drawn. */
@@ -103,7 +106,8 @@ export function drawPlan(given: PlanOptions): Plan {
   const isDrawn = (given.releases ?? given.nodes ?? given.endorsed) === undefined && new Random(String(given.seed)).fork('heals').chance(selfHealingChance);
   const options = { ...given, heals: given.heals ?? given.faults?.some((name) => absenceFaults.includes(name)) ?? isDrawn };
   const plan = withEncryption(drawUnaudited(options.encrypted === true ? { ...options, releases: 'present' } : options), options.encrypted);
-  return withAudit(plan, options.audit ?? (options.faults === undefined ? undefined : false));
+  const knobs = options.faults === undefined ? drawKnobs(new Random(plan.seed).fork('knobs')) : {};
+  return withAudit({ ...plan, knobs }, options.audit ?? (options.faults === undefined ? undefined : false));
 }
 
 function drawUnaudited(options: PlanOptions): Plan {

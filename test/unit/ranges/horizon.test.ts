@@ -1,9 +1,11 @@
 import { expect, it } from 'vitest';
 import { ticksPerMs } from '../../../client/wire/instants.ts';
+import { OwnPauses } from '../../../node/own-pauses.ts';
 import { Horizon } from '../../../node/ranges/horizon.ts';
 
 it('keeps history beyond the window on all nodes for as long as a reader renews its hold', () => {
   let nowMs = 0;
+  const pauses = new OwnPauses(100);
   const histories = [0, 1].map(() => ({ horizon: 0, horizonAtStart: 0, bytes: 0 }));
   const nodes = histories.map(
     (history) =>
@@ -17,12 +19,14 @@ it('keeps history beyond the window on all nodes for as long as a reader renews 
         closedTimestamps: { servableUpTo: Infinity },
         outbox: { send: (node, message) => nodes[node].onHold(message) },
         nowMs: () => nowMs,
+        pauses,
       }),
   );
   const pass = (ms: number, isHeld: boolean): number[] => {
     for (const untilMs = nowMs + ms; nowMs < untilMs;) {
       nowMs += 100;
       if (isHeld) nodes[0].hold(50, false);
+      pauses.measure(nowMs);
       for (const node of nodes) node.tick();
     }
     return histories.map(({ horizon }) => horizon);
@@ -47,6 +51,7 @@ function keptInShortRuns({ active, jumpsAtTicks }) {
     if (tick % 2 === 0)
       node = new Horizon({
         ...options,
+        pauses: new OwnPauses(100),
         closedTimestamps: { servableUpTo: Infinity },
         nowMs: () => readings.length * 100,
       });
