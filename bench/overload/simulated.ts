@@ -5,7 +5,7 @@ import { Node } from '../../node/node.ts';
 import { Driver } from '../../node/testing/api/driver.ts';
 import { nodeIds, urlOf } from '../../node/testing/plan/shape.ts';
 import { limitResources, type ResourceLimits } from '../../node/testing/world/limits.ts';
-import { World } from '../../node/testing/world/world.ts';
+import { World, type WorldOptions } from '../../node/testing/world/world.ts';
 import type { Subject } from './traffic.ts';
 
 export const resources = ['link', 'disk', 'processor'] as const;
@@ -57,15 +57,22 @@ function operationOf({ workload }: Setup, world: World): (db: Database) => Promi
   };
 }
 
+export interface NodeCode {
+  readonly Node: typeof Node;
+  readonly checkConfig: typeof checkConfig;
+}
+
 interface NodesSetup {
   /** Sections of the configuration. */
   readonly settings: Readonly<Record<string, unknown>>;
   readonly segmentBytes: number;
   readonly settleMs: number;
+  /** Of another release. */
+  readonly code?: NodeCode;
 }
 
-/** One site with quick disks. */
-export function newWorld(seed: string): World {
+/** By default, one site with quick disks. */
+export function newWorld(seed: string, options: Partial<WorldOptions> = {}): World {
   const latency = (ms: number) => ({ baseMs: ms, jitterMs: ms, tailChance: 0, tailMs: 0 });
   return new World({
     seed,
@@ -74,11 +81,13 @@ export function newWorld(seed: string): World {
     turnsPerMacrotask: 100,
     network: { latency: latency(0.1) },
     disk: { flush: latency(0.5) },
+    ...options,
   });
 }
 
-export async function startNodes(world: World, ids: readonly string[], setup: NodesSetup): Promise<void> {
-  const checked = checkConfig({
+export async function startNodes(world: World, ids: readonly string[], setup: NodesSetup): Promise<Node[]> {
+  const { code = { Node, checkConfig } } = setup;
+  const checked = code.checkConfig({
     cluster: 'overload',
     ...setup.settings,
     nodes: ids.map((id) => ({ id, url: urlOf(id) })),
@@ -88,12 +97,16 @@ export async function startNodes(world: World, ids: readonly string[], setup: No
   world.onExit = ({ name }, { reason }) => {
     throw new Error(`${name} has ended: ${reason}`);
   };
+  const nodes: Node[] = [];
   for (const id of ids) {
     world.addHost(id).start((runtime) => {
-      new Node(runtime, { ...checked.config, store }, id).start((error) => error && runtime.fatal(error.message));
+      const node = new code.Node(runtime, { ...checked.config, store }, id);
+      nodes.push(node);
+      node.start((error) => error && runtime.fatal(error.message));
     });
   }
   await world.runFor(setup.settleMs);
+  return nodes;
 }
 
 export async function inSimulation<T>(setup: Setup, measure: (subject: SimulatedSubject) => Promise<T>): Promise<T> {

@@ -1,0 +1,131 @@
+/** Runs the nodes and clients of one release under given conditions. Each release gets the same calls at the same times. */
+import { newWorld, startNodes, type NodeCode } from '../../../bench/overload/simulated.ts';
+import type { connect, Database } from '../../../client/index.ts';
+import type { Node } from '../../../node/node.ts';
+import { Driver } from '../../../node/testing/api/driver.ts';
+import { nodeIds, urlOf } from '../../../node/testing/plan/shape.ts';
+import { limitResources } from '../../../node/testing/world/limits.ts';
+import type { World } from '../../../node/testing/world/world.ts';
+import { rowsPerList, type CallKind, type Conditions, type Step } from './conditions.ts';
+
+export interface Code extends NodeCode {
+  readonly connect: typeof connect;
+}
+
+export interface CallResult {
+  readonly atMs: number;
+  readonly ms: number;
+  readonly error?: string;
+}
+
+export interface Result {
+  readonly calls: readonly CallResult[];
+  /** What nodes have concluded about themselves or each other. */
+  readonly suspicions: readonly string[];
+}
+
+const lists = 4;
+const suspiciousEvents = ['this node steps aside', 'replica lags'];
+
+const transfer = (db: Database, id: number, value: string, lookups: number): Promise<unknown> =>
+  db.transaction(async (tx) => {
+    for (let i = 0; i < lookups; i++) await tx.get(['item', id + i]);
+    await tx.getMany([`payer ${id}`, `payee ${id}`]);
+    tx.set(`payer ${id}`, value);
+    tx.set(`payee ${id}`, id);
+  });
+
+const operations: Record<CallKind, (db: Database, id: number, value: string) => Promise<unknown>> = {
+  put: (db, id, value) => db.set(['key', id], value),
+  get: (db, id) => db.get([['list', id % lists], 0]),
+  add: (db, id) => db.add(['counter', id % 1_000], 1),
+  transfer: (db, id, value) => transfer(db, id, value, 0),
+  'many-reads': (db, id, value) => transfer(db, id, value, 6),
+  list: (db, id) => db.list({ prefix: [['list', id % lists]] }).toArray(),
+};
+
+function scheduleStep(world: World, ids: readonly string[], { part, nodes, extraMs, atMs, forMs }: Step): void {
+  const hosts = part === 'links' ? ids : world.hosts().map(({ name }) => name);
+  const links = hosts
+    .flatMap((from) => hosts.map((to) => world.network.link(from, to)))
+    .filter(({ from, to }) => nodes.includes(from) || nodes.includes(to));
+  const add = (ms: number): void => {
+    if (part === 'disks') for (const id of nodes) world.host(id).disk.extraMs += ms;
+    else for (const link of links) link.distanceMs += ms / 2;
+  };
+  world.after(atMs, () => add(extraMs));
+  world.after(atMs + forMs, () => add(-extraMs));
+}
+
+function watchSuspicions(world: World, nodes: readonly Node[]): Set<string> {
+  const suspicions = new Set<string>();
+  world.onLog = (host, event) => void (suspiciousEvents.includes(event) && suspicions.add(`${host}: ${event}`));
+  const look = (turn: number): void => {
+    const { unhealthy = [] } = (nodes[turn % nodes.length] as Node).status as { unhealthy?: { node: string }[] };
+    for (const { node } of unhealthy) suspicions.add(`${node} is unhealthy`);
+    world.after(1_000, () => look(turn + 1));
+  };
+  look(0);
+  return suspicions;
+}
+
+async function makeCalls(
+  world: World,
+  driver: Driver,
+  clients: readonly Database[],
+  conditions: Conditions,
+): Promise<CallResult[]> {
+  const random = world.random.fork('calls');
+  const value = 'x'.repeat(conditions.valueBytes);
+  const call = async (atMs: number): Promise<CallResult> => {
+    const beganMs = world.nowMs;
+    const operation = operations[random.pick(conditions.kinds)];
+    const failure = await operation(random.pick(clients), random.below(1e9), value).then(
+      () => null,
+      (error: Error & { code?: string }) => ({ error: error.code ?? error.message }),
+    );
+    return { atMs, ms: world.nowMs - beganMs, ...failure };
+  };
+  const calls: Promise<CallResult>[] = [];
+  for (let atMs = 0; atMs < conditions.forMs;) {
+    calls.push(call(atMs));
+    const gapMs = random.exponential(1_000 / conditions.perSecond);
+    atMs += gapMs;
+    await driver.sleep(gapMs);
+  }
+  return Promise.all(calls);
+}
+
+export async function runUnder(conditions: Conditions, code: Code): Promise<Result> {
+  const { seed, link, flush, step } = conditions;
+  const world = newWorld(`ordinary ${seed}`, { network: { latency: link }, disk: { flush } });
+  // Hashing every frame would take much of the run's time.
+  world.trace.record = () => {};
+  const ids = nodeIds(conditions.nodes);
+  world.network.geography.lay(ids, conditions.distances);
+  const nodes = await startNodes(world, ids, {
+    code,
+    settings: { partitions: 16 },
+    segmentBytes: 2 ** 21,
+    settleMs: 2_000,
+  });
+  const connecting = Array.from({ length: conditions.clients }, (_, i) => {
+    const environment = world.addHost(`c${i}`, { usesPromises: true }).boot();
+    return code.connect({ nodes: ids.map(urlOf), environment });
+  });
+  const clients = await world.settle(Promise.all(connecting));
+  const driver = new Driver(world.scheduler);
+  const run = async (): Promise<Result> => {
+    await (clients[0] as Database).transaction((tx) => {
+      for (let i = 0; i < lists * rowsPerList; i++)
+        tx.set([['list', i % lists], Math.floor(i / lists)], 'x'.repeat(conditions.valueBytes));
+    });
+    await driver.sleep(2_000);
+    limitResources(world, ids, ids, conditions.limits);
+    if (step !== null) scheduleStep(world, ids, step);
+    for (const { node, atMs, forMs } of conditions.pauses) world.after(atMs, () => world.host(node).pause(forMs));
+    const suspicions = watchSuspicions(world, nodes);
+    return { calls: await makeCalls(world, driver, clients, conditions), suspicions: [...suspicions] };
+  };
+  return world.settle(driver.begin(run), 600_000);
+}
