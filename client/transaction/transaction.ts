@@ -299,12 +299,18 @@ export class Transaction {
    * any read, so a further attempt must read the key instead. @internal
    */
   deleteVersion(key: Key, version: Version): void {
+    this.presumeVersion(key, version);
+    const entry = this.#reach(key);
+    entry.changedAs = key;
+    this.#footprint.write(entry, null);
+  }
+
+  /** For layers: as `deleteVersion`, for a key that the caller then overwrites. @internal */
+  presumeVersion(key: Key, version: Version): void {
     const entry = this.#reach(key);
     entry.read = 'seen';
     entry.version = version;
     entry.value = unread;
-    entry.changedAs = key;
-    this.#footprint.write(entry, null);
   }
 
   /** For layers: asks the coordinator to send the results of operations with the outcome. @internal */

@@ -148,6 +148,11 @@ async function repairStep(
   planned: readonly RowPlan[],
 ): Promise<{ added: number; rewritten: number }> {
   const current = planned.map(async (before) => {
+    // Conflicts are rare, so the first attempt saves the read.
+    if (before.rewritten !== undefined && tx.attempt().number === 1) {
+      tx.presumeVersion(decodeParts(before.row.key), before.row.version);
+      return [before];
+    }
     const row = await rowIn(tx, before.row.key);
     if (row === undefined) return [];
     if (row.version !== before.row.version) return [job.plan(row)];
