@@ -127,7 +127,7 @@ export function convertedRowError(space: string, key: Key, row: SchemaVersion, v
   return new DtpError('space-outdated', message, { space, key, reason: 'newer-row' });
 }
 
-export function removedFunctionError(space: string, key: Key, rowVersion: number, version: number): DtpError {
+function removedFunctionError(space: string, key: Key, rowVersion: number, version: number): DtpError {
   const message =
     `The row ${inspect(key)} has schema version ${rowVersion}, but the function for version ${version} was removed ` +
     `from the migrations of space ${inspect(space)}.`;

@@ -4,7 +4,6 @@ import { inspect } from '../inspect.ts';
 import type { Index } from '../keys/indexes.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../keys/space.ts';
 import { DtpError } from '../wire/errors.ts';
-import type { SchemaVersion } from '../wire/values/schema-version.ts';
 
 /** The `details` of a record. */
 interface History {
@@ -51,13 +50,6 @@ export function deletedFunctions({ versioning }: SpaceDefinition, record: SpaceR
   return historyOf(record).functions.filter((version) => versioning?.functions.includes(version) !== true);
 }
 
-/** The schema version to store with a row. Deleting a function must not let older programs read the rows that it has converted. */
-export function schemaVersionUnder(space: SpaceDefinition, record: SpaceRecord): SchemaVersion {
-  const own = schemaVersionFor(space);
-  const oldestReader = Math.max(own.oldestReader, ...historyOf(record).functions);
-  return oldestReader === own.oldestReader ? own : { version: own.version, oldestReader };
-}
-
 export function outdated(space: SpaceDefinition, problem: string, advice: string, more = {}): DtpError {
   const { version } = schemaVersionFor(space);
   const message = `This definition of space ${inspect(space.name)} has version ${version}, but ${problem}. ${advice}`;
@@ -74,10 +66,16 @@ export function requireCompatible(space: SpaceDefinition, record: SpaceRecord): 
     throw refusal(`version ${record.version} is in force`, advice);
   }
   const { functions, oldestRow } = historyOf(record);
-  const needed = deletedFunctions(space, record).find((each) => each > oldestRow);
+  // A later `null` refuses all older rows, whichever earlier functions they would need.
+  const needed = deletedFunctions(space, record).findLast(
+    (each) => each > oldestRow || space.versioning?.refusesRowsBefore(each) !== true,
+  );
   if (needed !== undefined) {
-    const advice = 'Keep the function in migrations until db.migrate(space) has finished.';
-    throw refusal(`it lacks the function for version ${needed}, which some rows may still need`, advice);
+    const [rows, advice] =
+      needed > oldestRow
+        ? ['some rows', 'Keep the function in migrations until db.migrate(space) has finished.']
+        : ['rows from a backup', `Keep the function, or write { ${needed}: null } to have such rows refused.`];
+    throw refusal(`it lacks the function for version ${needed}, which ${rows} may still need`, advice);
   }
   if (version > record.version) return;
   const advice = 'Raise the version, and run db.migrate(space).';

@@ -110,7 +110,7 @@ export function setCall<Db>(create: CreateWrite<Db>, db: Db, key: Key, value: un
 export class WriteCall extends Call<Written> implements Committer {
   readonly #key: Key;
   readonly #encoded: EncodedKey;
-  #value: Value;
+  readonly #value: Value;
   readonly #order: { -readonly [Name in keyof Order]: Order[Name] };
   readonly #protocol: number | null;
   #attempts = 0;
@@ -131,13 +131,9 @@ export class WriteCall extends Call<Written> implements Committer {
     warnIfBypassed(router, key);
   }
 
-  /** For a versioned space: the claims of the next attempt, and the value that goes with them. */
-  protected setClaims(claims: NonNullable<Order['claims']>, value: Value): void {
-    const { writes, operations } = this.#order;
+  /** For a versioned space: the claims of the next attempt. */
+  protected setClaims(claims: NonNullable<Order['claims']>): void {
     this.#order.claims = claims;
-    this.#value = value;
-    if (operations === null) writes[1] = value;
-    else operations[2] = value;
   }
 
   /** The name of the transaction that has committed. */

@@ -1,18 +1,15 @@
 /** Decides whether a versioned definition may write, and what its commits claim. It asks once for each version in force. */
 import type { Router } from '../../connection/routing.ts';
-import type { SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { requireCoverage } from '../../ranges/index-coverage.ts';
 import { present } from '../../ranges/instant.ts';
 import { routerOf } from '../../router-of.ts';
 import {
-  deletedFunctions,
   indexesInForce,
   outdated,
   requireCompatible,
   requireKept,
-  schemaVersionUnder,
 } from '../../schemas/compatibility.ts';
 import { knownRecord, readRecord } from '../../schemas/records.ts';
 import { DtpError } from '../../wire/errors.ts';
@@ -78,10 +75,8 @@ async function decide(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?
     if (refusal !== undefined && (await readRecord(router, space.name)).version > 0) return decide(db, space);
     if (refusal !== undefined) throw refusal;
   } else if (record.version < version) requireKept(space, record.indexes, record.version);
-  warnOfDeletedFunctions(router, space, record);
   return {
     claim: record.version,
-    schemaVersion: schemaVersionUnder(space, record),
     indexes: record.version === 0 ? space.indexes : indexesInForce(space, record),
     checksEntries: record.version > 0 && record.version < version && record.migration === null,
   };
@@ -102,17 +97,6 @@ async function refusalByBuiltIndexes(router: Router, space: SpaceDefinition): Pr
     const problem = `the built index ${inspect(index)} has other values for the row ${inspect(key)}`;
     return outdated(space, problem, 'Run db.migrate(space) first.', { inForce: 1, index, key });
   }
-}
-
-function warnOfDeletedFunctions(router: Router, space: SpaceDefinition, record: SpaceRecord): void {
-  const version = deletedFunctions(space, record).at(-1);
-  // A removed function refuses all older rows, whichever earlier functions they would need.
-  if (version === undefined || space.versioning?.refusesRowsBefore(version) === true) return;
-  writerOf(router, space).warnOnce(
-    'deleted function',
-    `The migrations of space ${inspect(space.name)} lack the function for version ${version}, so an older row from a backup ` +
-      `or a snapshot would be misread. Keep the function, or write { ${version}: null } to have such rows refused.`,
-  );
 }
 
 /** For an error of the work that precedes a write. The write itself was not sent, so its outcome is not in doubt. */

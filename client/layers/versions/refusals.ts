@@ -2,13 +2,11 @@
 import { encodeKey, type Key } from '../../keys/keys.ts';
 import { schemaVersionFor, spaceNameOf, spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { needsConversion, reencoded } from '../../keys/stored.ts';
-import { removedFunctionError } from '../../keys/versions.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Footprint } from '../../transaction/footprint.ts';
 import { GetCall } from '../../transaction/single.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { DtpError } from '../../wire/errors.ts';
-import { schemaVersionOf } from '../../wire/values/schema-version.ts';
 import type { Handle } from '../handle.ts';
 import { admit, beforeWrite } from './admission.ts';
 import { writerOf } from './writer.ts';
@@ -40,11 +38,9 @@ export function repairAfter(db: Handle, error: DtpError, { claims, entries }: Fo
 
 /** The conversion has its own transaction, so the operation stays free of reads. It does not change what the row reads as. */
 async function convertRow(db: Handle, space: SpaceDefinition, key: Key): Promise<void> {
+  // A transaction could conflict on a busy row that is current.
   const stored = await new GetCall(routerOf(db), key, undefined, (_version, value) => value).begin();
-  const { oldestReader } = (await admit(db, space)).schemaVersion;
-  const { version } = schemaVersionOf(stored);
-  if (stored === null || version >= oldestReader) return;
-  if (!needsConversion(key, stored)) throw removedFunctionError(space.name, key, version, oldestReader);
+  if (stored === null || !needsConversion(key, stored)) return;
   const convert = async (tx: Transaction): Promise<void> => {
     const value = await tx.pendingValue(key);
     if (value !== null && needsConversion(key, value)) tx.writeValue(key, reencoded(key, value));

@@ -4,10 +4,9 @@ import type { Key } from '../../keys/keys.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { withUnknownFields } from '../../keys/unknown-fields.ts';
 import { routerOf } from '../../router-of.ts';
-import type { Change } from '../../transaction/footprint.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
-import { schemaVersionOf, withSchemaVersion } from '../../wire/values/schema-version.ts';
+import { schemaVersionOf } from '../../wire/values/schema-version.ts';
 import type { Handle } from '../handle.ts';
 import { admit, admitAgain, knownAdmission } from './admission.ts';
 import { writerOf, type Admission } from './writer.ts';
@@ -18,7 +17,7 @@ export function claimAtOnce(router: Router, tx: Transaction, space: SpaceDefinit
   if (version <= writerOf(router, space).outdatedVersion || version < schemaVersionOf(seen).version) return false;
   if (space.versioning === undefined) return true;
   const admission = knownAdmission(router, space);
-  if (admission?.schemaVersion !== space.versioning) return false;
+  if (admission === undefined) return false;
   tx.claimForDefinition(space.name, admission.claim);
   return true;
 }
@@ -34,10 +33,7 @@ export async function prepareRow(
   const deadlineAtMs = routerOf(db).nowMs() + tx.attempt().remainingMs;
   const admission =
     space.versioning && (await admit(db, space).catch((error: unknown) => admitAgain(db, space, error, deadlineAtMs)));
-  if (admission !== undefined) {
-    tx.claimForDefinition(space.name, admission.claim);
-    if (admission.schemaVersion !== space.versioning) tx.replaceChange(key, restamped(tx.changeOf(key), admission));
-  }
+  if (admission !== undefined) tx.claimForDefinition(space.name, admission.claim);
   const change = tx.changeOf(key);
   const mayBeNewer = schemaVersionFor(space).version <= writer.outdatedVersion || tx.hasRead(key);
   if (change.kind !== 'write' || change.value === null || !mayBeNewer) return admission;
@@ -47,19 +43,4 @@ export async function prepareRow(
     tx.replaceChange(key, { kind: 'write', value });
   }
   return admission;
-}
-
-/** A change of the expiry alone keeps the row's own version. */
-export function withAdmittedVersion<V extends Value>(value: V, { schemaVersion }: Admission): V | Uint8Array {
-  const isOwn = value !== null && schemaVersionOf(value).version === schemaVersion.version;
-  return isOwn ? withSchemaVersion(value, schemaVersion) : value;
-}
-
-function restamped(change: Change, admission: Admission): Change {
-  if (change.kind === 'write') return { kind: 'write', value: withAdmittedVersion(change.value, admission) };
-  const operations = change.operations.map((each) => ({
-    ...each,
-    operand: withAdmittedVersion(each.operand, admission),
-  }));
-  return { kind: 'operate', operations };
 }

@@ -10,7 +10,6 @@ import { keepExpiry } from '../calls/expiry.ts';
 import type { Handle } from '../handle.ts';
 import { afterEarlierWrites } from '../indexes/write-order.ts';
 import { admit, admitAgain, knownAdmission } from './admission.ts';
-import { withAdmittedVersion } from './row-writes.ts';
 import { checkWrite } from './write-warnings.ts';
 import { writerOf, type Admission, type RepeatedWrite, type SpaceWriter } from './writer.ts';
 
@@ -72,8 +71,7 @@ class SpaceWrite extends WriteCall {
 
   #send(admission: Admission): void {
     this.#claim = admission.claim;
-    const isStamped = admission.schemaVersion === this.#space.versioning;
-    this.setClaims(admission.claim, isStamped ? this.#value : withAdmittedVersion(this.#value, admission));
+    this.setClaims(admission.claim);
     super.start();
   }
 

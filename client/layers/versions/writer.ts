@@ -4,14 +4,11 @@ import type { Index } from '../../keys/indexes.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import type { Written } from '../../transaction/single.ts';
-import type { SchemaVersion } from '../../wire/values/schema-version.ts';
 
 /** The terms on which a versioned definition writes. */
 export interface Admission {
   /** The version in force, or 0. */
   readonly claim: number;
-  /** What the rows get. It differs from the definition's own only if a migration function was deleted. */
-  readonly schemaVersion: SchemaVersion;
   /** The indexes to maintain. */
   readonly indexes: readonly Index[];
   /** The definition is newer than the version in force, whose indexes are complete. */

@@ -14,7 +14,7 @@ import { DtpError } from '../../wire/errors.ts';
 import { hashOf, RepeatedHashes } from './duplicates.ts';
 import { IndexComparison } from './index-comparison.ts';
 import type { DroppedField, DuplicateValue, FailingRow, MigrationCheck } from './types.ts';
-import { acceptedAs, entriesIfKnown, fieldNameOf, planOf, type MigrationPlan, type Target } from './row-plans.ts';
+import { acceptedAs, entriesIfKnown, fieldNameOf, planOf, type MigrationPlan } from './row-plans.ts';
 import { readStates, removedIndexes } from './states.ts';
 
 export interface CheckOptions {
@@ -30,7 +30,6 @@ const keysOfDuplicateMax = 10;
 export class RowCheck {
   readonly #db: Handle;
   readonly #space: SpaceDefinition;
-  readonly #target: Target;
   readonly #options: CheckOptions;
   readonly #counts = { rows: 0, rewritten: 0, failing: 0 };
   readonly #failingRows: FailingRow[] = [];
@@ -39,10 +38,9 @@ export class RowCheck {
   /** For the indexes whose state serves this definition. */
   readonly #comparisons = new Map<Index, IndexComparison>();
 
-  constructor(db: Handle, target: Target, options: CheckOptions) {
+  constructor(db: Handle, space: SpaceDefinition, options: CheckOptions) {
     this.#db = db;
-    this.#space = target.space;
-    this.#target = target;
+    this.#space = space;
     this.#options = options;
   }
 
@@ -99,7 +97,7 @@ export class RowCheck {
 
   #tryPlan(row: StoredRow): MigrationPlan | DtpError {
     try {
-      return planOf(this.#target, row);
+      return planOf(this.#space, row);
     } catch (error) {
       if (error instanceof DtpError) return error;
       throw error;

@@ -9,7 +9,7 @@ import { checkOptions, flagOf, invalid, type OperationOptions } from '../../opti
 import { reportingProgress } from '../../partial-work.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { requireCompatible, schemaVersionUnder } from '../compatibility.ts';
+import { requireCompatible } from '../compatibility.ts';
 import { readRecord } from '../records.ts';
 import { RowCheck } from './check-rows.ts';
 import { Migration } from './migration.ts';
@@ -43,7 +43,7 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
   requireCompatible(defined, record);
   if (!isDryRun && (await isMigrated(db, defined, record, calls)))
     return { version: record.version, rows: 0, rewritten: 0, built: [], dropped: [] };
-  const target = { space: await withTable(db, defined, calls), schemaVersion: schemaVersionUnder(defined, record) };
+  const target = await withTable(db, defined, calls);
   if (isDryRun) {
     const afterPage = (rows: number): void => onProgress?.({ phase: 'checking', rows, rewritten: 0 });
     return new RowCheck(db, target, { calls, dropFields, afterPage }).run();

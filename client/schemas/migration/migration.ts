@@ -14,7 +14,7 @@ import { builtState, serves } from '../../keys/index-states.ts';
 import { stateKeyOf, type Index } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey } from '../../keys/keys.ts';
-import type { SpaceDefinition } from '../../keys/space.ts';
+import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import type { Handle } from '../../layers/handle.ts';
 import { removeStale, repairRows, type Job, type RowPlan } from '../../layers/indexes/passes.ts';
 import type { OperationOptions } from '../../options.ts';
@@ -35,7 +35,7 @@ import { droppedFieldError, refusalOf, RowCheck } from './check-rows.ts';
 import { progressKeyOf, type Progress } from './progress.ts';
 import type { Migrated, MigrateProgress } from './types.ts';
 import { changeRecord, readRecord } from '../records.ts';
-import { acceptedAs, fieldNameOf, planOf, type Target } from './row-plans.ts';
+import { acceptedAs, fieldNameOf, planOf } from './row-plans.ts';
 import { allEntriesOf, closeIndexes, hasIndex, isMigrated, removedIndexes, statesIn, type States } from './states.ts';
 
 export interface MigrationOptions {
@@ -69,7 +69,6 @@ export class Migration {
   readonly #db: Handle;
   readonly #router: Router;
   readonly #space: SpaceDefinition;
-  readonly #target: Target;
   readonly #version: number;
   /** The indexes of a table of the gateway get their entries too, but the gateway owns their states. */
   readonly #indexes: readonly Index[];
@@ -80,13 +79,11 @@ export class Migration {
   #progress: Progress | undefined;
   #reportedMs = -Infinity;
 
-  constructor(db: Handle, target: Target, options: MigrationOptions) {
-    const { space } = target;
+  constructor(db: Handle, space: SpaceDefinition, options: MigrationOptions) {
     this.#db = db;
     this.#router = routerOf(db);
     this.#space = space;
-    this.#target = target;
-    this.#version = target.schemaVersion.version;
+    this.#version = schemaVersionFor(space).version;
     this.#indexes = space.indexes.filter((index) => !index.isOfTable);
     this.#options = options;
   }
@@ -182,7 +179,7 @@ export class Migration {
       if (await this.#hasBegunElsewhere()) throw new Overtaken();
       dueMs = this.#router.nowMs() + reportEveryMs;
     };
-    const check = await new RowCheck(this.#db, this.#target, { calls, dropFields, afterPage }).run();
+    const check = await new RowCheck(this.#db, this.#space, { calls, dropFields, afterPage }).run();
     // The findings are void if rows were migrated meanwhile.
     if (await this.#hasBegunElsewhere()) return undefined;
     if (!check.canMigrate) throw refusalOf(this.#space.name, check);
@@ -332,7 +329,7 @@ export class Migration {
 
   /** An older program may have written the row since the check. */
   #plan(row: StoredRow): RowPlan {
-    const plan = planOf(this.#target, row);
+    const plan = planOf(this.#space, row);
     const lost = plan.stripped.find((path) => acceptedAs(path, this.#dropFields) === undefined);
     if (lost === undefined) return plan;
     throw droppedFieldError(this.#space.name, fieldNameOf(lost), decodeParts(row.key));

@@ -3,7 +3,7 @@ import { inspect } from '../../inspect.ts';
 import type { FieldPath } from '../../keys/field-paths.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
-import { inSpace, type SpaceDefinition } from '../../keys/space.ts';
+import { inSpace, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { reencoded, strippedFieldsOf } from '../../keys/stored.ts';
 import { storedEntriesOf, type Entries } from '../../layers/indexes/entries.ts';
 import { entriesPlan, type RowPlan } from '../../layers/indexes/passes.ts';
@@ -11,14 +11,7 @@ import type { StoredRow } from '../../ranges/scan.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { limits } from '../../wire/limits.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
-import { schemaVersionOf, withSchemaVersion, type SchemaVersion } from '../../wire/values/schema-version.ts';
-
-/** The definition that a migration leads to. */
-export interface Target {
-  readonly space: SpaceDefinition;
-  /** For the rewritten rows. It also covers functions that the definition has had. */
-  readonly schemaVersion: SchemaVersion;
-}
+import { schemaVersionOf } from '../../wire/values/schema-version.ts';
 
 export interface MigrationPlan extends RowPlan {
   /** The stored fields that the rewrite erases. */
@@ -26,11 +19,11 @@ export interface MigrationPlan extends RowPlan {
 }
 
 /** A row of a later version stays as it is, and only gets its entries. @throws DtpError that names the row. */
-export function planOf({ space, schemaVersion }: Target, row: StoredRow): MigrationPlan {
-  const isNewer = schemaVersionOf(row.value).version > schemaVersion.version;
+export function planOf(space: SpaceDefinition, row: StoredRow): MigrationPlan {
+  const isNewer = schemaVersionOf(row.value).version > schemaVersionFor(space).version;
   if (isNewer && space.indexes.length === 0) return { row, entries: new Map(), stripped: [] };
   const key = inSpace(space, decodeParts(row.key));
-  const value = isNewer ? row.value : withSchemaVersion(reencoded(key, row.value), schemaVersion);
+  const value = isNewer ? row.value : reencoded(key, row.value);
   const { entries, oversized } = entriesPlan(space, { key: row.key, version: row.version, value });
   const keys = 1 + entries.size;
   if (keys > limits.transactionKeysMax) {

@@ -203,19 +203,17 @@ describe('the version in force', () => {
         await expect(db.set(user(2, other)(2), { email: 'bob' })).rejects.toThrow(/Raise the version/);
     }));
 
-  it('allows a function to be deleted only after its migration', () =>
+  it('refuses a definition from which a function was deleted without null', () =>
     run(async ({ db }) => {
-      const [warnings, later] = [warningsOf(db), space('n', { version: 3 })];
+      const later = space('n', { version: 3 });
       const first = space('n', { version: 2, migrations: { 2: same } });
       await raise(db, first, same);
       await expect(db.set(later(1), 1)).rejects.toThrow(/lacks the function for version 2/);
       await raise(db, first);
-      await db.set(later(1), 1);
-      await db.add(later(2), 1);
-      await db.setMany([[later(3), 1]]);
-      await db.set(space('n', { version: 3, migrations: { 2: null } })(4), 1);
-      for (const id of [1, 2, 3, 4]) expect(await versionOf(db, later(id))).toEqual({ version: 3, oldestReader: 2 });
-      expect(warnings).toEqual([expect.stringMatching(/write \{ 2: null \}/)]);
+      for (const call of [() => db.set(later(1), 1), () => db.add(later(1), 1), () => db.migrate(later)])
+        await expect(call()).rejects.toThrow('write { 2: null }');
+      await db.set(space('n', { version: 3, migrations: { 2: null } })(1), 1);
+      expect(await versionOf(db, later(1))).toEqual({ version: 3, oldestReader: 2 });
     }));
 });
 
