@@ -83,12 +83,14 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[])
   if (type !== undefined) upper.push(prefix + type.to);
   const withoutValue = names.some((name) => name in bounds) ? 'unset' : 'unnamed';
   const { from, to } = narrowest();
+  // Equal bounds select one value, such as a tenant.
+  const areEqual = start !== undefined && through !== undefined && encode(start) === encode(through);
   return {
     from,
     to,
     prefix,
     unlimited,
-    scope: (start ?? after ?? end ?? through) === undefined ? undefined : `${prefix} ${startsWith ?? ''}`,
+    scope: areEqual || (start ?? after ?? end ?? through) === undefined ? undefined : `${prefix} ${startsWith ?? ''}`,
     boundType: type?.name,
     bounds: hasBounds ? (values.length > 0 ? 'set' : withoutValue) : 'none',
     form,

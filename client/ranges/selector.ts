@@ -154,6 +154,8 @@ export function scopeOf(selector: Selector, share?: Share): string | undefined {
   const { prefix, startsWith, start, after, end, through } = conditionsOf(selector);
   const bounds = [start, after, end, through].filter((key) => key !== undefined);
   if (bounds.length === 0 || bounds.some((key) => typeof key === 'string' || key.length < 2)) return undefined;
+  // Equal bounds select one value, such as a tenant.
+  if (start !== undefined && through !== undefined && encodeKey(start) === encodeKey(through)) return undefined;
   const fixed = [keyOf(prefix), keyOf(startsWith)].map((key) => key && `${isWholeSpace(key)} ${below(key)[0]}`);
   const firstParts = new Set(bounds.map((key) => encodeKey(key.slice(0, -1))));
   return JSON.stringify([share, fixed, ...firstParts]);
