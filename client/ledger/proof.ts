@@ -7,6 +7,7 @@ import { EntryKind, isOfKey, type Entry } from '../formats/ledger/entry.ts';
 import { decodeInclusion, formatRoot, parseRoot, rootOf } from '../formats/ledger/inclusion.ts';
 import { isTupleKey } from '../wire/placement/tuple-keys.ts';
 import { dueMsOf, withoutExpiry } from '../wire/values/expiry.ts';
+import { schemaVersionOf } from '../wire/values/schema-version.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
 
 /** One committed version of a key. The optional fields are present only if they apply. */
@@ -23,6 +24,8 @@ export interface LedgerEntry<T = unknown> {
   readonly redacted?: true;
   /** The expiry that the value was written with. */
   readonly expiresAt?: Date;
+  /** The schema version that the value was written with, if it is above 1. */
+  readonly schemaVersion?: number;
 }
 
 export interface Proof<T = unknown> extends LedgerEntry<T> {
@@ -51,7 +54,13 @@ export function entryOf<T>({ kind, version, value }: Entry, decode = asStored): 
   if (kind === EntryKind.deletion) return { version, value: undefined, deleted: true };
   if (kind === EntryKind.expiry) return { version, value: undefined, deleted: true, expired: true };
   const dueMs = dueMsOf(value, version);
-  return { version, value: decode(value) as T, ...(dueMs !== null && { expiresAt: new Date(dueMs) }) };
+  const schemaVersion = schemaVersionOf(value).version;
+  return {
+    version,
+    value: decode(value) as T,
+    ...(dueMs !== null && { expiresAt: new Date(dueMs) }),
+    ...(schemaVersion > 1 && { schemaVersion }),
+  };
 }
 
 /** Reads a proof from its `encoded` form, without verifying it. Throws `invalid-argument` if the text is not a proof. */
@@ -108,7 +117,7 @@ export function verifyConsistency(proof: ConsistencyProof | string, since: strin
 
 /** The caller will rely on the decoded fields, so they must say what the bytes say. */
 function agree(claimed: Proof, proven: Proof): boolean {
-  const fields = ['version', 'deleted', 'expired', 'redacted', 'root'] as const;
+  const fields = ['version', 'schemaVersion', 'deleted', 'expired', 'redacted', 'root'] as const;
   const timeOf = ({ expiresAt }: Proof): number | undefined => expiresAt && new Date(expiresAt).getTime();
   return (
     fields.every((field) => claimed[field] === proven[field]) &&

@@ -49,9 +49,10 @@ function checkedRoot(text: string): string {
   );
 }
 
-function entryInWords({ version, value, deleted, expired, redacted }: LedgerEntry): string {
+function entryInWords({ version, value, deleted, expired, redacted, schemaVersion }: LedgerEntry): string {
   const what = expired ? 'expired' : deleted ? 'deleted' : redacted ? 'redacted' : machineReadable(value);
-  return `${version}  ${new Date(wallMsOf(version)).toISOString()}  ${what}`;
+  const schema = schemaVersion === undefined ? '' : `  (schema version ${schemaVersion})`;
+  return `${version}  ${new Date(wallMsOf(version)).toISOString()}  ${what}${schema}`;
 }
 
 function registerChanges(ledger: Command, terminal: Terminal): void {
