@@ -146,6 +146,17 @@ describe('an older program', () => {
       expect(await programOf(newer).work()).toBe(3);
     }));
 
+  it('adds after a set that it does not await', () =>
+    run(async ({ db }) => {
+      const [v1, v2] = [1, 2].map((version) => space('n', z.number(), { version }));
+      await db.set(v1(1), 0);
+      await db.set(v2(1), 1);
+      const results = await Promise.all([10, 20, 30].flatMap((n) => [db.set(v1(1), n), db.add(v1(1), 5)]));
+      expect(results.flatMap(({ value }) => value ?? [])).toEqual([15, 25, 35]);
+      await Promise.all([db.set(v1(1), 1), db.add(v1(1), 1), db.delete(v1(1)), db.add(v1(1), 7)]);
+      expect(await db.get(v2(1))).toBe(7);
+    }));
+
   it('keeps the order of writes that it does not await', () =>
     run(async ({ db }) => {
       await adopt(db, 'ticket');
