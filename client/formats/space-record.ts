@@ -28,6 +28,8 @@ export interface SpaceRecord {
   readonly newestRow: number;
   /** The indexes of the version in force. */
   readonly indexes: readonly RecordedIndex[];
+  /** The space is a table of the gateway with indexes, so a commit that changes a row must read the table's definition. */
+  readonly hasTableIndexes?: boolean;
   /** Null unless the migration to the version in force is unfinished. */
   readonly migration: MigrationProgress | null;
   /** Only clients read it. */
@@ -57,6 +59,8 @@ export const isSpaceRow = (key: Key): boolean => key.startsWith(rowStart);
 export const spaceIdOfRow = (key: Key): SpaceId => key.slice(rowStart.length, -rowEnd.length);
 /** The prefixes of a space's plain keys and of its families. */
 export const prefixesOfSpace = (id: SpaceId): Key[] => [`\x02${id}\0`, `\x05\x02${id}\0`];
+/** The encoded form of `definitionKey` in layers/tables/definition.ts. */
+export const tableKeyOf = (id: SpaceId): Key => `${featureRange.from}\x02table\0\x02${id}\0\x02definition\0\0\x21\x80\0\0\0\0\0\0\0`;
 export const isIndexKey = (key: Key): boolean => key.startsWith(indexStart);
 
 /** Where the name of the space begins in a row's key or an index key, or -1 if the key is of no space. */
@@ -77,8 +81,9 @@ export function spacePrefixOf(key: Key): Key | undefined {
   return at < 0 ? undefined : key.slice(0, endOfPart(key, at));
 }
 
-export function encodeSpaceRecord({ version, newestRow, indexes, migration, details }: SpaceRecord): Uint8Array {
-  return encodeValue({ version, newestRow, indexes, migration, details });
+export function encodeSpaceRecord(record: SpaceRecord): Uint8Array {
+  const { version, newestRow, indexes, migration, details, hasTableIndexes } = record;
+  return encodeValue({ version, newestRow, indexes, migration, details, ...(hasTableIndexes === true && { hasTableIndexes }) });
 }
 
 /** @throws DtpError `bad-message` if the value is not a record. */

@@ -306,6 +306,8 @@ export function inSpace(definition: SpaceDefinition | undefined, key: KeyPart[])
   return definition === undefined ? key : Object.defineProperty(key, definitionOf, { value: definition });
 }
 
+export const hasTableIndexes = ({ indexes }: SpaceDefinition): boolean => indexes.some((index) => index.isOfTable);
+
 /** The schema version of the rows that the definition writes. */
 export function schemaVersionFor(space: SpaceDefinition | undefined): SchemaVersion {
   return space?.versioning ?? firstSchemaVersion;

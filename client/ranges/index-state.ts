@@ -24,6 +24,8 @@ import { select } from './selector.ts';
 
 /** Released clients have the same constant. */
 const trustMs = 1_000;
+/** For the indexes of a table, because a request to the gateway waits for their deletion. */
+export const tableTrustMs = 200;
 /** The margin is for released clients, which check their trust before they read. */
 export const trustWaitMs = 1.25 * trustMs;
 
@@ -107,7 +109,7 @@ async function readState(
 ): Promise<Trust> {
   const { index } = defined;
   const isPresent = moment.at === NEWEST;
-  const untilMs = isPresent ? router.nowMs() + trustMs : Infinity;
+  const untilMs = isPresent ? router.nowMs() + (index.isOfTable ? tableTrustMs : trustMs) : Infinity;
   const { version, value } = await readAt(router, encodeKey(index.stateKey), moment, options);
   const trust = { version, state: decodeOf(index.stateKey, value), untilMs };
   if (!serves(trust.state, defined)) return trust;

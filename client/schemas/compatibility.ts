@@ -2,7 +2,7 @@
 import type { MigrationProgress, RecordedIndex, SpaceRecord } from '../formats/space-record.ts';
 import { inspect } from '../inspect.ts';
 import type { Index } from '../keys/indexes.ts';
-import { schemaVersionFor, type SpaceDefinition } from '../keys/space.ts';
+import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../keys/space.ts';
 import { DtpError } from '../wire/errors.ts';
 
 /** The `details` of a record. */
@@ -36,7 +36,8 @@ export function inForce(space: SpaceDefinition, current: SpaceRecord, migration:
   const all = [...new Set([...functions, ...(space.versioning?.functions ?? [])])].sort((a, b) => a - b);
   const details: History = { functions: all, oldestRow };
   const { version } = schemaVersionFor(space);
-  return { ...current, version, indexes: recordedIndexesOf(space), migration, details };
+  const record = { ...current, version, indexes: recordedIndexesOf(space), migration, details };
+  return hasTableIndexes(space) ? { ...record, hasTableIndexes: true } : record;
 }
 
 /** The record of a space in which no row is older than the version in force. */

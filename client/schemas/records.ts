@@ -63,13 +63,13 @@ export async function readRecord(router: Router, name: string, options: Operatio
 export function changeRecord(
   router: Router,
   name: string,
-  change: (current: SpaceRecord) => SpaceRecord | undefined,
+  change: (current: SpaceRecord) => SpaceRecord | undefined | Promise<SpaceRecord>,
   { timeoutMs, signal }: OperationOptions = {},
 ): Promise<SpaceRecord> {
   const id = spaceIdOf(name);
   return askAboutSpace(router, id, { timeoutMs, signal }, async (ask) => {
     const { version, record } = remember(router, name, await ask((request) => [Tag.spaceWanted, request, id]));
-    const next = change(record);
+    const next = await change(record);
     const bytes = next === undefined ? null : encodeSpaceRecord(next);
     return remember(router, name, await ask((request) => [Tag.setSpace, request, id, version, bytes])).record;
   });

@@ -1,16 +1,28 @@
 /** The schema versions in force that a commit claims to obey. Nodes refuse a write to a versioned space without the right claim. */
+import { inspect } from '../inspect.ts';
 import type { Key } from '../keys/keys.ts';
-import { spaceNameOf, spaceOf } from '../keys/space.ts';
+import { hasTableIndexes, spaceNameOf, spaceOf, type SpaceDefinition } from '../keys/space.ts';
+import { DtpError } from '../wire/errors.ts';
 
 export class SpaceClaims {
   /** By space. */
   readonly #versions = new Map<string, number>();
   /** The spaces whose claim covers plain keys too. */
   #explicit: Set<string> | undefined;
+  /** The spaces that are written with the indexes of their tables. */
+  #tables: Set<string> | undefined;
 
   /** For the keys of a versioned definition. If the version changes during the attempt, the lower claim has the commit refused. */
-  addForDefinition(space: string, version: number): void {
-    this.#versions.set(space, Math.min(version, this.#versions.get(space) ?? version));
+  addForDefinition(space: SpaceDefinition, version: number): void {
+    const { name } = space;
+    const earlier = this.#versions.get(name);
+    // Nodes see only that the commit knows the table, and would take that for all of its rows.
+    if (earlier !== undefined && !this.isExplicit(name) && hasTableIndexes(space) !== (this.#tables?.has(name) === true)) {
+      const message = `Space ${inspect(name)} is a table of the gateway. Make all its writes through tableSpace(db, space).`;
+      throw new DtpError('space-outdated', message, { space: name, reason: 'table' });
+    }
+    if (hasTableIndexes(space)) (this.#tables ??= new Set()).add(name);
+    this.#versions.set(name, Math.min(version, earlier ?? version));
   }
 
   addExplicit(space: string, version: number): void {

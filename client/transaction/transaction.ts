@@ -22,7 +22,7 @@ import type { Selector, TypedSelector } from '../ranges/selector.ts';
 import { withRowVersion } from '../keys/row-version.ts';
 import { schemaVersionOf } from '../wire/values/schema-version.ts';
 import { decodeOf, encodeFor } from '../keys/stored.ts';
-import { spaceOf, type InputOf, type NumericKey, type Parts, type TypedKey, type ValuesOf } from '../keys/space.ts';
+import { spaceOf, type InputOf, type NumericKey, type Parts, type SpaceDefinition, type TypedKey, type ValuesOf } from '../keys/space.ts';
 import { DtpError } from '../wire/errors.ts';
 import { dueMsOf, withFixedExpiry } from '../wire/values/expiry.ts';
 import type { OperationKind, Value, Version } from '../wire/messages/transaction.ts';
@@ -290,7 +290,7 @@ export class Transaction {
   }
 
   /** For layers: the commit claims this version in force for the keys of a versioned definition. @internal */
-  claimForDefinition(space: string, version: number): void {
+  claimForDefinition(space: SpaceDefinition, version: number): void {
     this.#footprint.claims.addForDefinition(space, version);
   }
 

@@ -25,7 +25,7 @@ import type { ParsedBody } from './body.ts';
 export interface SpaceRule {
   readonly id: SpaceId;
   readonly name: string;
-  /** Identifies the two numbers of the record that commits are checked against. */
+  /** Identifies the fields of the record that commits are checked against. */
   readonly stamp: number;
   /** The `generation` in which this node adopted the stamp. */
   readonly since: number;
@@ -41,7 +41,8 @@ export type Stamps = number | readonly number[];
 
 type Writes = Pick<ParsedBody, 'writeKeys' | 'writeValues'>;
 
-export const stampOf = ({ version, newestRow }: SpaceRecord): number => version * (schemaVersionMax + 1) + newestRow;
+export const stampOf = ({ version, newestRow, hasTableIndexes }: SpaceRecord): number =>
+  ((hasTableIndexes === true ? schemaVersionMax + 1 : 0) + version) * (schemaVersionMax + 1) + newestRow;
 
 export class SpaceRules {
   /** Counts the changes of stamps on this node. */

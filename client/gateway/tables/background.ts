@@ -9,9 +9,11 @@ import { featureFamily } from '../../keys/feature-keys.ts';
 import { stateKeyOf } from '../../keys/indexes.ts';
 import { inSpace, type Parts } from '../../keys/space.ts';
 import { addEntries } from '../../layers/indexes/passes.ts';
-import { definitionKey, progressKey, tableList, type TableDefinition } from '../../layers/tables/definition.ts';
+import { definitionKey, isMaintained, progressKey, tableList, type IndexDefinition, type TableDefinition } from '../../layers/tables/definition.ts';
+import { markTableIndexes } from '../../layers/tables/index-mark.ts';
 import { expiryOf, keyValuesOf } from '../../layers/tables/rows.ts';
 import type { Transaction } from '../../layers/transaction.ts';
+import { tableTrustMs } from '../../ranges/index-state.ts';
 import { forgetUse } from '../../ranges/index-warnings.ts';
 import type { Conditions } from '../../ranges/selector.ts';
 import { inHalves } from '../../ranges/steps.ts';
@@ -157,6 +159,8 @@ class Change {
     const remove = (tx: Transaction, keys: readonly Parts[]): void => keys.forEach((key) => tx.delete(key));
     if (isDeleting || isChangingExpiry(definition)) await refuseUnknownIndexes(this.#db, this.#table);
     else await refuseUnknownVersion(this.#db, this.#table);
+    if (!isDeleting && dropped.some(isMaintained)) return this.#close(dropped);
+    if (this.#table.space.versioning !== undefined && built.length + dropped.length > 0) await markTableIndexes(this.#db, name);
     if (isDeleting) {
       await new Promise<void>((resolve) => routerOf(this.#db).later(1.25 * trustMs, resolve));
       await this.#overRows(remove);
@@ -182,6 +186,15 @@ class Change {
         timeToLive: timeToLive?.status === 'DISABLING' ? undefined : timeToLive && { ...timeToLive, status: 'ENABLED' },
       } satisfies TableDefinition);
     });
+  }
+
+  /** Writers maintain these indexes until no lookup trusts them. The next revision removes their entries. */
+  async #close(dropped: readonly IndexDefinition[]): Promise<void> {
+    const { name, definition } = this.#table;
+    await this.#step((tx) => dropped.forEach((index) => tx.delete(stateKeyOf(name, index.name))));
+    await new Promise<void>((resolve) => routerOf(this.#db).later(1.25 * tableTrustMs, resolve));
+    const indexes = definition.indexes.map((index) => (dropped.includes(index) ? { ...index, isTrusted: false } : index));
+    await this.#step((tx) => tx.set(definitionKey(name), { ...definition, revision: definition.revision + 1, indexes }));
   }
 
   async #refresh(tx: Transaction, keys: readonly Parts[], built: readonly string[]): Promise<void> {

@@ -137,7 +137,9 @@ export function redefineTable(table: TableDefinition, request: UpdateRequest): v
     if (update.Create) addIndex(table, update.Create, declared, false);
     const changed = update.Update && existing(update.Update.IndexName);
     if (changed) Object.assign(changed, billingOf(update.Update ?? {}, changed));
-    if (update.Delete) existing(update.Delete.IndexName).status = 'DELETING';
+    const deleted = update.Delete && existing(update.Delete.IndexName);
+    if (deleted?.status === 'ACTIVE') deleted.isTrusted = true;
+    if (deleted) deleted.status = 'DELETING';
   }
   checkBilling(table, mode);
 }

@@ -42,7 +42,11 @@ export interface IndexDefinition extends KeySchema, Billing {
   readonly projection: 'ALL' | 'KEYS_ONLY' | 'INCLUDE';
   readonly included: readonly string[] | undefined;
   status: Status;
+  /** The index is being deleted, but lookups through `tableSpace` may still trust it. */
+  isTrusted?: boolean;
 }
+
+export const isMaintained = ({ status, isTrusted }: IndexDefinition): boolean => status !== 'DELETING' || isTrusted === true;
 
 export interface TableDefinition extends KeySchema, Billing {
   readonly name: string;

@@ -5,7 +5,7 @@ import type { KeyPart, PlainPart } from '../../keys/key-parts.ts';
 import type { Parts, SpaceDefinition } from '../../keys/space.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { conversionCheckOf } from './conversion-check.ts';
-import type { IndexDefinition, KeyAttribute, TableDefinition } from './definition.ts';
+import { isMaintained, type IndexDefinition, type KeyAttribute, type TableDefinition } from './definition.ts';
 import { decimalOf, decimalOfParts, hasOnly, isWithinLimits, numberParts } from './numbers.ts';
 
 export type Fields = Record<string, unknown>;
@@ -84,7 +84,7 @@ export function spaceOfTable(table: TableDefinition, application: SpaceDefinitio
     const message = `The ${clash.label} has the same name as an index of the table. Rename one of them.`;
     throw new DtpError('invalid-argument', message, { argument: 'space', space: table.name, index: clash.name });
   }
-  const indexes = table.indexes.filter(({ status }) => status !== 'DELETING').map((index) => indexOf(table, index));
+  const indexes = table.indexes.filter(isMaintained).map((index) => indexOf(table, index));
   return {
     name: table.name,
     validator: application?.validator,

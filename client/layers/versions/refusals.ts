@@ -14,7 +14,7 @@ import { writerOf } from './writer.ts';
 /** Undefined if another attempt would be refused too. */
 export function repairAfter(db: Handle, error: DtpError, { claims, entries }: Footprint): Promise<unknown> | undefined {
   const { space: name, reason, key } = error.details as { space: string; reason: string; key: Key };
-  if (error.code !== 'space-outdated' || claims.isExplicit(name)) return undefined;
+  if (error.code !== 'space-outdated' || reason === 'table' || claims.isExplicit(name)) return undefined;
   const changed = [...entries].filter(({ changedAs }) => changedAs !== undefined && spaceNameOf(changedAs) === name);
   if (reason === 'claim') {
     const spaces = [...new Set(changed.map(({ changedAs }) => spaceOf(changedAs)))];

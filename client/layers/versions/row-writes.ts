@@ -18,7 +18,7 @@ export function claimAtOnce(router: Router, tx: Transaction, space: SpaceDefinit
   if (space.versioning === undefined) return true;
   const admission = knownAdmission(router, space);
   if (admission === undefined) return false;
-  tx.claimForDefinition(space.name, admission.claim);
+  tx.claimForDefinition(space, admission.claim);
   return true;
 }
 
@@ -33,7 +33,7 @@ export async function prepareRow(
   const deadlineAtMs = routerOf(db).nowMs() + tx.attempt().remainingMs;
   const admission =
     space.versioning && (await admit(db, space).catch((error: unknown) => admitAgain(db, space, error, deadlineAtMs)));
-  if (admission !== undefined) tx.claimForDefinition(space.name, admission.claim);
+  if (admission !== undefined) tx.claimForDefinition(space, admission.claim);
   const change = tx.changeOf(key);
   const mayBeNewer = schemaVersionFor(space).version <= writer.outdatedVersion || tx.hasRead(key);
   if (change.kind !== 'write' || change.value === null || !mayBeNewer) return admission;

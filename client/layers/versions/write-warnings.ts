@@ -31,13 +31,7 @@ export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value:
   const count = ++writer.writes;
   if (value !== null) warnOfErasedFields(router, key, value);
   const claim = space.versioning === undefined ? 0 : writer.admissionOf(space).admission?.claim;
-  if (claim === undefined || space.beforeWrite !== undefined || space.isOfGateway === true) return;
-  if (claim > 0) {
-    // A version in force covers all indexes but those of a table of the gateway, so one check suffices.
-    if (writer.checkedAtMs !== Infinity) checkIndexes(router, space, key).catch(ignore);
-    writer.checkedAtMs = Infinity;
-    return;
-  }
+  if (claim !== 0 || space.beforeWrite !== undefined || space.isOfGateway === true) return;
   const nowMs = router.nowMs();
   if (nowMs < writer.checkedAtMs + intervalMs && !earlyChecks.has(count)) return;
   writer.checkedAtMs = nowMs;

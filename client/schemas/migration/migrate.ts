@@ -1,11 +1,9 @@
 /** `db.migrate`: checks its arguments, and decides between a dry run, a migration and nothing. */
 import { inspect } from '../../inspect.ts';
-import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
+import { spaceOf } from '../../keys/space.ts';
 import type { Handle } from '../../layers/handle.ts';
 import type { AnySpace } from '../../layers/indexes/reindex.ts';
-import { definitionKey, type TableDefinition } from '../../layers/tables/definition.ts';
-import { spaceOfTable } from '../../layers/tables/rows.ts';
-import { checkOptions, flagOf, invalid, type OperationOptions } from '../../options.ts';
+import { checkOptions, flagOf, invalid } from '../../options.ts';
 import { reportingProgress } from '../../partial-work.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
@@ -13,7 +11,8 @@ import { requireCompatible } from '../compatibility.ts';
 import { readRecord } from '../records.ts';
 import { RowCheck } from './check-rows.ts';
 import { Migration } from './migration.ts';
-import { hasIndex, isMigrated, readStates } from './states.ts';
+import { isMigrated } from './states.ts';
+import { targetOf } from './target.ts';
 import type { Migrated, MigrateOptions } from './types.ts';
 
 const optionNames: Record<keyof MigrateOptions, true> = {
@@ -43,10 +42,10 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
   requireCompatible(defined, record);
   if (!isDryRun && (await isMigrated(db, defined, record, calls)))
     return { version: record.version, rows: 0, rewritten: 0, built: [], dropped: [] };
-  const target = await withTable(db, defined, calls);
+  const target = await targetOf(db, defined, calls);
   if (isDryRun) {
     const afterPage = (rows: number): void => onProgress?.({ phase: 'checking', rows, rewritten: 0 });
-    return new RowCheck(db, target, { calls, dropFields, afterPage }).run();
+    return new RowCheck(db, target.space, { calls, dropFields, afterPage }).run();
   }
   const migration = new Migration(db, target, { calls, dropFields, onProgress });
   const { counts } = migration;
@@ -58,22 +57,4 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
       counts: { rows: counts.rows, rewritten: counts.rewritten },
     }),
   );
-}
-
-/** If the space is also a table of the gateway, the rewritten rows need their entries in the table's indexes. */
-async function withTable(db: Handle, space: SpaceDefinition, calls: OperationOptions): Promise<SpaceDefinition> {
-  if (space.current !== undefined) return space.current(calls);
-  try {
-    const table = await db.get<TableDefinition | undefined>(definitionKey(space.name), calls);
-    return table === undefined ? space : spaceOfTable(table, space);
-  } catch (cause) {
-    if (!(cause instanceof DtpError) || cause.code !== 'not-allowed') throw cause;
-    const states = await readStates(db, space.name, calls);
-    const [name] = [...states].find(([each, state]) => state === false && !hasIndex(space, each)) ?? [];
-    if (name === undefined) return space;
-    const message =
-      `The migration would drop the index ${inspect(name)} of space ${inspect(space.name)}, which may belong to a table of the gateway. ` +
-      `To tell that, the user needs the right to read featurePrefix('table', ${inspect(space.name)}).`;
-    throw new DtpError('not-allowed', message, { space: space.name, index: name }, { cause });
-  }
 }

@@ -14,9 +14,11 @@ import { builtState, serves } from '../../keys/index-states.ts';
 import { stateKeyOf, type Index } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey } from '../../keys/keys.ts';
-import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
+import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import type { Handle } from '../../layers/handle.ts';
 import { removeStale, repairRows, type Job, type RowPlan } from '../../layers/indexes/passes.ts';
+import { definitionKey } from '../../layers/tables/definition.ts';
+import { markTableIndexes } from '../../layers/tables/index-mark.ts';
 import type { OperationOptions } from '../../options.ts';
 import { trustWaitMs } from '../../ranges/index-state.ts';
 import { forgetPlainWrites, forgetUse } from '../../ranges/index-warnings.ts';
@@ -37,6 +39,7 @@ import type { Migrated, MigrateProgress } from './types.ts';
 import { changeRecord, readRecord } from '../records.ts';
 import { acceptedAs, fieldNameOf, planOf } from './row-plans.ts';
 import { allEntriesOf, closeIndexes, hasIndex, isMigrated, removedIndexes, statesIn, type States } from './states.ts';
+import { targetOf, type Target } from './target.ts';
 
 export interface MigrationOptions {
   readonly calls: OperationOptions;
@@ -62,13 +65,16 @@ const statusAtStart = { phase: statusOfPhase.rewriting as string, rows: 0 };
 /** Another process has changed the progress, or the version in force. */
 class Overtaken extends Error {}
 
+/** The gateway has changed the table, perhaps its indexes. */
+class TableChanged extends Error {}
+
 export class Migration {
   readonly counts = { rows: 0, rewritten: 0, added: 0, removed: 0 };
   /** Whether this call has committed anything. */
   hasChanged = false;
   readonly #db: Handle;
   readonly #router: Router;
-  readonly #space: SpaceDefinition;
+  #target: Target;
   readonly #version: number;
   /** The indexes of a table of the gateway get their entries too, but the gateway owns their states. */
   readonly #indexes: readonly Index[];
@@ -79,10 +85,11 @@ export class Migration {
   #progress: Progress | undefined;
   #reportedMs = -Infinity;
 
-  constructor(db: Handle, space: SpaceDefinition, options: MigrationOptions) {
+  constructor(db: Handle, target: Target, options: MigrationOptions) {
+    const { space } = target;
     this.#db = db;
     this.#router = routerOf(db);
-    this.#space = space;
+    this.#target = target;
     this.#version = schemaVersionFor(space).version;
     this.#indexes = space.indexes.filter((index) => !index.isOfTable);
     this.#options = options;
@@ -94,8 +101,9 @@ export class Migration {
       try {
         if (await this.#takeNextStep()) break;
       } catch (error) {
-        if (!(error instanceof Overtaken)) throw error;
-        await this.#follow();
+        if (error instanceof TableChanged) this.#target = await targetOf(this.#db, this.#space, this.#options.calls);
+        else if (error instanceof Overtaken) await this.#follow();
+        else throw error;
       }
     }
     const { rows = 0, built = [], dropped = [] } = this.#progress ?? {};
@@ -197,7 +205,8 @@ export class Migration {
     // Another process may have raised the record a moment ago, and this waits until the nodes enforce it.
     const marked = (current: SpaceRecord): SpaceRecord | undefined =>
       current.version === this.#version && begun === undefined ? { ...current, migration: statusAtStart } : undefined;
-    await changeRecord(this.#router, space.name, marked, calls);
+    const record = await changeRecord(this.#router, space.name, marked, calls);
+    if (record.hasTableIndexes === true || hasTableIndexes(space)) await markTableIndexes(this.#db, space.name, calls);
     const dropped = await removedIndexes(this.#db, space, calls);
     const inForceAt = await this.#timestampOfEntries();
     // A writer without a version may have marked an index as built since it was closed.
@@ -361,9 +370,9 @@ export class Migration {
     const { name } = this.#space;
     const { calls } = this.#options;
     try {
-      const result = await this.#db.transaction((tx) => {
+      const result = await this.#db.transaction(async (tx) => {
         tx.claim(name, claimed);
-        return step(tx);
+        return (await Promise.all([step(tx), this.#requireSameTable(tx)]))[0];
       }, calls);
       this.hasChanged = true;
       return result;
@@ -371,6 +380,16 @@ export class Migration {
       const isRefused = error instanceof DtpError && error.details['reason'] === 'claim';
       throw isRefused && (await readRecord(this.#router, name, calls)).version !== claimed ? new Overtaken() : error;
     }
+  }
+
+  async #requireSameTable(tx: Transaction): Promise<void> {
+    const { space, tableVersion } = this.#target;
+    if (tableVersion === undefined) return;
+    if (((await tx.entry(definitionKey(space.name)))?.version ?? 0) !== tableVersion) throw new TableChanged();
+  }
+
+  get #space(): SpaceDefinition {
+    return this.#target.space;
   }
 
   get #key(): ReturnType<typeof progressKeyOf> {

@@ -70,7 +70,8 @@ export async function removedIndexes(
       calls,
     );
   }
-  return [...names].filter((name) => !hasIndex(space, name)).sort();
+  // The gateway drops the indexes of a table itself.
+  return [...names].filter((name) => !hasIndex(space, name) && space.deletedIndexes?.includes(name) !== true).sort();
 }
 
 /** Whether the definition's version is in force, with all of its rows and indexes. */

@@ -9,7 +9,7 @@ export const levelOfSchemaVersions = 6;
 export const restoredSpacesPerMessage = 20;
 
 /** Why a node has refused a write, in the extension `reason` of `failed`. */
-export type SpaceRefusal = 'claim' | 'newer-row' | 'older-row';
+export type SpaceRefusal = 'claim' | 'table' | 'newer-row' | 'older-row';
 
 export const spaceMessages = {
   /* Between client and node */

@@ -1,5 +1,5 @@
 /** Checks a client's commit against the rules of versioned spaces (../space-rules.ts), when it is the commit's turn. */
-import { isIndexKey, spaceIdOfKey, spaceNameOfId, type SpaceId } from '../../../client/formats/space-record.ts';
+import { isIndexKey, spaceIdOfKey, spaceNameOfId, tableKeyOf, type SpaceId } from '../../../client/formats/space-record.ts';
 import type { ErrorCode } from '../../../client/wire/errors.ts';
 import { addNames } from '../../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../../client/wire/messages/messages.ts';
@@ -46,6 +46,7 @@ export class SpaceChecks {
     if (client.level === undefined) return unguarded;
     commit.checkedAt = spaceRules.generation;
     let guarded: Map<Key, number> | undefined;
+    let checkedTable: SpaceRule | undefined;
     const operationCount = (operations?.length ?? 0) / operationStride;
     for (let i = 0; i < body.writeKeys.length + operationCount; i++) {
       const at = (i - body.writeKeys.length) * operationStride;
@@ -59,6 +60,10 @@ export class SpaceChecks {
       const rowVersion = value === null || isExpiry || (version === 1 && isFeatureKey(key)) ? undefined : version;
       if (!this.#admits(commit, key, rule, rowVersion)) return null;
       if (value !== null && !this.#admitsEntry(commit, key, rule)) return null;
+      if (rule?.record.hasTableIndexes === true && rule !== checkedTable && !isIndexKey(key)) {
+        if (!this.#admitsItem(commit, key, rule)) return null;
+        checkedTable = rule;
+      }
       // Operations compare the versions themselves.
       const isOlder = at < 0 && rowVersion !== undefined && rowVersion < (rule?.record.newestRow ?? 1);
       if (isOlder && commit.names['restore'] !== true) (guarded ??= new Map()).set(key, rowVersion);
@@ -67,7 +72,7 @@ export class SpaceChecks {
   }
 
   /** `stored` is the current value of the key. */
-  refuseRow(commit: PendingCommit, reason: Exclude<SpaceRefusal, 'claim'>, key: Key, stored: Value): void {
+  refuseRow(commit: PendingCommit, reason: Exclude<SpaceRefusal, 'claim' | 'table'>, key: Key, stored: Value): void {
     const name = spaceNameOfId(spaceIdOfKey(key) ?? '');
     const which = reason === 'newer-row' ? 'newer than this write' : 'too old for this operation';
     const problem = `A row of space "${name}" has schema version ${schemaVersionOf(stored).version}, which is ${which}.`;
@@ -97,6 +102,14 @@ export class SpaceChecks {
     if (rule.record.newestRow === 1 || !isIndexKey(key)) return true;
     const problem = `Space "${rule.name}" has rows with a schema version, so a client of 0.5.0 or earlier cannot write its indexes.`;
     this.#refuse(commit, `${problem} Upgrade dtp-cluster in this program.`, { space: rule.name, reason: 'claim', key });
+    return false;
+  }
+
+  /** The indexes of a table change without a new schema version, so a claim does not cover them. */
+  #admitsItem(commit: PendingCommit, key: Key, { id, name, record }: SpaceRule): boolean {
+    if (record.version === 0 || commit.body.readKeys.includes(tableKeyOf(id))) return true;
+    const problem = `Space "${name}" is a table of the gateway, whose indexes this write would bypass.`;
+    this.#refuse(commit, `${problem} Write through tableSpace(db, space).`, { space: name, reason: 'table', key });
     return false;
   }
 

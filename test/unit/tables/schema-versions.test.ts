@@ -77,3 +77,56 @@ test('deletes an index of a table before a version is in force', () =>
     await sleep(2_000);
     expect(await db.count({ startsWith: featurePrefix('index') })).toBe(0);
   }));
+
+const withIndex = [{ id: 'S', amount: 'N' }, ['id'], { GlobalSecondaryIndexes: [index('byAmount', 'amount')] }];
+const dropIndex = { GlobalSecondaryIndexUpdates: [{ Delete: { IndexName: 'byAmount' } }] };
+
+test.each(['version', 'table'])('refuses writes that bypass the index of a table, if the %s came first', (first) =>
+  scenario(async ({ db, cluster }) => {
+    const things = space('things', Thing, { version: 1 });
+    await db.set(first === 'version' ? things('a') : ['things', 'a'], { amount: 3 });
+    await apiOf(db, ...(first === 'version' ? [things] : [])).create(...withIndex);
+    await db.migrate(things);
+    const [table, row] = [await tableSpace(db, things), { amount: 4 }];
+    const writes = [
+      () => db.set(things('b'), row),
+      () => db.delete(things('a')),
+      () => db.setMany([[things('b'), row]]),
+      () => db.setMany([table('c'), things('b')].map((key) => [key, row])),
+    ];
+    for (const write of writes) await expect(write()).rejects.toMatchObject({ details: { reason: 'table' } });
+    expect([await db.count(table.by.byAmount.range()), await db.count(things)]).toEqual([2, 2]);
+    expect(await db.deleteAll(table.all)).toBe(2);
+    await apiOf(await cluster.connect(), things).call('UpdateTable', dropIndex);
+    await db.set(things('b'), row);
+  }),
+);
+
+test('keeps an index that the gateway builds during a migration', () =>
+  scenario(async ({ db, cluster, sleep }) => {
+    const api = apiOf(await cluster.connect(), space('things', Thing, { version: 2 }));
+    await db.set(space('things', Thing, { version: 1, by: { kind: (thing) => thing.kind } })('a'), { amount: 3 });
+    // The migration waits a second before it drops the index kind.
+    const migrated = db.migrate(space('things', Thing, { version: 2 }));
+    await sleep(500);
+    await api.create(...withIndex);
+    expect((await migrated).dropped).toEqual(['kind']);
+    expect(await db.count({ startsWith: featurePrefix('index', 'things', 'byAmount') })).toBe(1);
+  }));
+
+test('answers a lookup completely or rejects it while the gateway deletes the index', () =>
+  scenario(async ({ db, cluster, sleep }) => {
+    const api = apiOf(await cluster.connect());
+    await api.create(...withIndex);
+    const table = await tableSpace(db, 'things');
+    await db.count(table.by.byAmount.range());
+    const dropped = api.call('UpdateTable', dropIndex);
+    let found;
+    for (let rows = 1; rows <= 15; rows++, await sleep(30)) {
+      await db.set(table(`${rows}`), { amount: 1 });
+      found = await db.count(table.by.byAmount.range()).catch(({ code }) => code);
+      expect([rows, 'index-not-built']).toContain(found);
+    }
+    await dropped;
+    expect(found).toBe('index-not-built');
+  }));
