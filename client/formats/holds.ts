@@ -37,6 +37,8 @@ export interface Withheld {
   readonly writes: (Key | Value)[];
   /** The positions among the writes of the keys that had a value, as far as the coordinator knew. */
   readonly existing: readonly number[];
+  /** Flat: the name of a space, and the schema version in force that the transaction claimed. */
+  readonly claims: (string | number)[];
 }
 
 /** What has discarded the writes. `earlier-timeline`: the row is from a backup, so its version says nothing about that time. */
@@ -105,6 +107,7 @@ export class HoldRows {
   take(
     { readKeys, writeKeys, writeValues, ranges, partitions }: HeldTransaction,
     exists: (key: Key) => boolean,
+    claims: readonly unknown[] = [],
   ): (Key | Value)[] {
     const { record } = this;
     const rows = new Map(partitions.map((partition): [number, Row] => [partition, [record, [], [], []]]));
@@ -120,7 +123,7 @@ export class HoldRows {
     for (const { from, to, first, end } of ranges)
       for (let partition = first; partition < end; partition++) rows.get(partition)?.[3].push([from, to]);
     const existing = writeKeys.filter((key) => key !== record).flatMap((key, i) => (exists(key) ? [i] : []));
-    const [firstPart, ...parts] = partsOf(packr.pack([partitions, withheld, existing]));
+    const [firstPart, ...parts] = partsOf(packr.pack([partitions, withheld, existing, claims]));
     rowOf(record).push(parts.length, firstPart);
     const writes: (Key | Value)[] = [];
     for (const [partition, row] of rows) writes.push(this.#lockKey(partition), encode(row));
@@ -171,8 +174,8 @@ export class HoldRows {
 /** `values`: the head and the rows in which it continues. */
 export function withheldIn(values: readonly Value[]): Withheld {
   const bytes = Buffer.concat(values.map((value) => decode(value)[5] as Uint8Array));
-  const [partitions, writes, existing = []] = packr.unpack(bytes) as [number[], (Key | Value)[], number[]?];
-  return { partitions, writes, existing };
+  const [partitions, writes, existing = [], claims = []] = packr.unpack(bytes) as [number[], (Key | Value)[], number[]?, Withheld['claims']?];
+  return { partitions, writes, existing, claims };
 }
 
 export interface DiscardedRow {

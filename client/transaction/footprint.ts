@@ -102,7 +102,7 @@ export interface Order {
   /** Extensions of the commit message, by which it takes or releases a hold, or makes the writes of a discarded one. */
   readonly hold?: {
     readonly hold?: EncodedKey; readonly release?: 'commit' | 'rollback'; readonly byHand?: true; readonly own?: true;
-    readonly completes?: EncodedKey;
+    readonly completes?: EncodedKey; readonly claims?: (string | number)[];
   };
   /** The lowest feature level of a node that can coordinate it. */
   readonly level?: number;

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { restoreCluster } from '../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../client/backup/take.ts';
-import { featurePrefix, queue } from '../../client/index.ts';
+import { featurePrefix, queue, space } from '../../client/index.ts';
 import { clusterStore, http, tccService } from '../../client/participants/http.ts';
 import { featureMark } from '../../client/wire/placement/feature-range.ts';
 import { simulate } from '../../node/testing/index.ts';
@@ -62,6 +62,38 @@ it.each([
     for (const key of keys) expect(await db.get(key)).toBe(expected[key]);
   }),
 );
+
+const user = (version, by = {}) => space('user', { version, by: { email: (u) => u.email, ...by }, unique: ['email'] });
+const withCity = user(2, { city: (u) => u.city });
+
+it.each([
+  ['nothing', () => {}],
+  ['a new index', (db) => db.migrate(withCity)],
+  ['a taken unique value', (db) => db.set(withCity(3), { email: 'bob' })],
+])('the indexes of a versioned space stay right after %s', (event, happen) =>
+  inCluster(async ({ db }) => {
+    await db.set(user(1)(1), { email: 'ann' });
+    const { branch, report } = await strand(db, (tx) => {
+      tx.set(withCity(2), { email: 'bob', city: 'Oslo' });
+      tx.set('other', 1);
+    });
+    await report('rollback');
+    await happen(db);
+    const refusal = await db.participants.decide(branch, 'commit', { changed: 'overwrite' }).then(() => '', String);
+    expect(refusal).toMatch(event === 'nothing' ? /^$/ : /indexes of its space/);
+    if (refusal !== '') await db.participants.decide(branch, 'commit', { changed: 'keep' });
+    expect([await db.has(withCity(2)), await db.get('other')]).toEqual([event === 'nothing', 1]);
+    expect(await db.count(withCity.by.email.range())).toBe(await db.count(withCity));
+  }),
+);
+
+it('a migration indexes a row that was held when it began', () =>
+  inCluster(async ({ db, sleep }) => {
+    await db.set(user(1)(1), { email: 'ann' });
+    const { report } = await strand(db, (tx) => tx.set(user(1)(2), { email: 'bob', city: 'Oslo' }));
+    await Promise.all([db.migrate(withCity), sleep(2_000).then(() => report('commit'))]);
+    expect(await db.count(withCity.by.city.equals('Oslo'))).toBe(1);
+  }));
 
 it('a transaction of the most keys is kept for a day, and can be completed', () =>
   inCluster(async ({ db }) => {

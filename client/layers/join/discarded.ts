@@ -1,6 +1,7 @@
 /** The writes that a rollback or a restore has discarded (formats/holds.ts), and how an operator makes them after all. */
 import type { Router } from '../../connection/routing.ts';
 import { discardCauseIn, HoldRows, noteKeyOf, withheldIn } from '../../formats/holds.ts';
+import { spaceIdOfKey } from '../../formats/space-record.ts';
 import { decodeKey, encodeKey, type Key } from '../../keys/keys.ts';
 import { reportingProgress } from '../../partial-work.ts';
 import { present } from '../../ranges/instant.ts';
@@ -17,6 +18,7 @@ import { keyBehind, keyRange } from '../../wire/placement/key-range.ts';
 import { withoutExpiry } from '../../wire/values/expiry.ts';
 import { decodeValue, encodeValue } from '../../wire/values/values.ts';
 import type { Handle } from '../handle.ts';
+import { checkSpaces, type SpaceFindings } from './discarded-spaces.ts';
 import type { BranchRecord } from './records.ts';
 
 export interface DiscardedWrite {
@@ -30,6 +32,8 @@ export interface DiscardedWrite {
 
 interface Write extends Put {
   readonly changed: boolean;
+  /** It no longer fits the version in force of its space, or the indexes of that version. */
+  readonly isOutdated?: boolean;
 }
 
 export class Discarded {
@@ -61,7 +65,7 @@ export class Discarded {
   }
 
   async list(): Promise<DiscardedWrite[]> {
-    return (await this.#writes()).map(({ key, value, changed }) => ({
+    return (await this.#writes()).writes.map(({ key, value, changed }) => ({
       key: decodeKey(key),
       value: value === null ? undefined : decodeValue(withoutExpiry(value)),
       changed,
@@ -72,17 +76,18 @@ export class Discarded {
    * Makes the writes in one transaction, which also replaces or deletes the record. `overwrites` is asked about each key that has
    * changed, and may throw. Resolves to false, and writes nothing, if a key changes meanwhile.
    */
-  async complete(record: BranchRecord | undefined, overwrites: (key: Key) => boolean): Promise<boolean> {
+  async complete(record: BranchRecord | undefined, overwrites: (key: Key, isOutdated: boolean) => boolean): Promise<boolean> {
     const router = this.#router;
-    const writes = (await this.#writes()).filter(({ key, changed }) => !changed || overwrites(decodeKey(key)));
+    const { writes: all, reads, claims } = await this.#writes();
+    const writes = all.filter(({ key, changed, isOutdated = false }) => !changed || overwrites(decodeKey(key), isOutdated));
     const recordPut = {
       ...(await rowOf(router, this.#record)),
       value: record === undefined ? null : encodeValue(record),
     };
-    const puts = [recordPut, ...writes, ...(await this.#deletions())];
+    const puts = [recordPut, ...writes, ...reads, ...(await this.#deletions())];
     // The writes and the record were one transaction before, so only deletions can be left over.
     const rest = puts.splice(limits.transactionKeysMax);
-    if (!(await new BatchCall(router, puts, {}, { byHand: true, completes: this.#record }).begin())) return false;
+    if (!(await new BatchCall(router, puts, {}, { byHand: true, completes: this.#record, claims }).begin())) return false;
     const progress = {
       hasChanged: true,
       summary: 'The transaction is complete',
@@ -105,9 +110,9 @@ export class Discarded {
     return [...this.#rows, await rowOf(this.#router, noteKeyOf(this.#record))].map((row) => ({ ...row, value: null }));
   }
 
-  async #writes(): Promise<Write[]> {
+  async #writes(): Promise<{ writes: Write[]; reads: SpaceFindings['reads']; claims: (string | number)[] }> {
     const head = this.#rows[0] as Put;
-    const { writes, existing } = withheldIn(this.#rows.map(({ value }) => value));
+    const { writes, existing, claims } = withheldIn(this.#rows.map(({ value }) => value));
     const discardedAt = discardCauseIn(head.value) === 'earlier-timeline' ? 0 : head.seen;
     const result: Write[] = [];
     for (let at = 0; at < writes.length; at += 2) {
@@ -116,7 +121,10 @@ export class Discarded {
       const wasDeleted = seen === 0 && existing.includes(at / 2) && !key.startsWith(recordPrefix);
       result.push({ key, seen, value: writes[at + 1] as Value, changed: wasDeleted || seen > discardedAt });
     }
-    return result;
+    const versionOf = async (key: EncodedKey): Promise<Version> => (await rowOf(this.#router, key)).seen;
+    const { outdated, reads } = await checkSpaces(this.#router, { writes: result, claims, discardedAt }, versionOf);
+    const marked = result.map((write) => (outdated.has(spaceIdOfKey(write.key)) ? { ...write, changed: true, isOutdated: true } : write));
+    return { writes: marked, reads, claims };
   }
 }
 

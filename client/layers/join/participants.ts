@@ -221,7 +221,12 @@ export class Participants {
       if (record?.damaged !== true && record?.restored !== true) return false;
       return refuse('its writes are not kept.', 'Correct the data, then run dtp participants --forget.');
     }
-    const overwrites = (key: Key): boolean => {
+    const overwrites = (key: Key, isOutdated: boolean): boolean => {
+      if (isOutdated && changed !== 'keep')
+        return refuse(
+          `the write of ${inspect(key)} may no longer fit the schema version or the indexes of its space.`,
+          'Note the writes with dtp participants --show. Add --changed keep, which skips that space, and use dtp set --definitions.',
+        );
       if (changed !== undefined) return changed === 'overwrite';
       const advice = 'Compare with dtp participants --show, then add --changed keep or --changed overwrite.';
       return refuse(`the key ${inspect(key)} may have changed since.`, advice);

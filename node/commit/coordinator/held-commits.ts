@@ -105,7 +105,8 @@ export class HeldCommits {
       (sum, { from, to, first, end }) => sum + (from.length + to.length + 3) * (end - first),
       0,
     );
-    const writes = rangeBytes > bytesMax ? null : rows.take(commit.body, (key) => this.#mayExist(key, commit));
+    const claims = Array.isArray(commit.names['claims']) ? commit.names['claims'] : [];
+    const writes = rangeBytes > bytesMax ? null : rows.take(commit.body, (key) => this.#mayExist(key, commit), claims);
     const fits = (field: Key | Value): boolean => (field?.length ?? 0) <= limits.valueBytesMax;
     if (writes === null || estimatedBytes(writes) > bytesMax || !writes.every(fits)) {
       answers.failed(commit, ...tooLarge);

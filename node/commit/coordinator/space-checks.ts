@@ -82,7 +82,7 @@ export class SpaceChecks {
   #admits(commit: PendingCommit, key: Key, rule?: SpaceRule, rowVersion?: number): boolean {
     const { spaceRecords, answers } = this.#options;
     const inForce = rule?.record.version ?? 0;
-    const claim = rule === undefined || inForce === 0 ? inForce : claimOf(commit, rule, rowVersion);
+    const claim = rule === undefined || inForce === 0 ? inForce : claimOf(commit, rule);
     if (claim > inForce) answers.failed(commit, 'not-ready', 'this node does not know that schema version yet');
     else if (claim < inForce) {
       const { name } = rule as SpaceRule;
@@ -121,13 +121,7 @@ export class SpaceChecks {
   }
 }
 
-/** The completion of a discarded hold has no definition, so the versions of its rows stand for one. */
-function claimOf(
-  { names: { claims, completes } }: PendingCommit,
-  { name, record }: SpaceRule,
-  rowVersion?: number,
-): number {
-  if (completes !== undefined) return (rowVersion ?? record.version) >= record.version ? record.version : 0;
+function claimOf({ names: { claims } }: PendingCommit, { name }: SpaceRule): number {
   if (!Array.isArray(claims)) return Number(claims) || 0;
   for (let i = 0; i < claims.length; i += 2) if (claims[i] === name) return Number(claims[i + 1]) || 0;
   return 0;
