@@ -14,6 +14,7 @@ export interface RecordedIndex {
   readonly name: string;
   readonly unique: boolean;
   readonly fingerprint: string;
+  readonly source: { readonly code: string; readonly literals: string };
 }
 
 export interface MigrationProgress {

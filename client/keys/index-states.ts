@@ -4,6 +4,7 @@
  * Without a version it is the index's `isUnique`, and counts as built for version 1. Released clients take the two other forms as
  * "not built".
  */
+import { isEditedSource, isSameSource, type SourceHashes } from './function-source.ts';
 import { isPlainObject, type Index } from './indexes.ts';
 import { schemaVersionFor, type SpaceDefinition } from './space.ts';
 
@@ -17,6 +18,7 @@ export interface DefinedIndex {
 export interface BuiltState {
   readonly unique: boolean;
   readonly fingerprint: string;
+  readonly source: SourceHashes;
   readonly since: number;
   readonly version: number;
 }
@@ -30,7 +32,18 @@ export const isBuiltState = (state: unknown): state is BuiltState => isPlainObje
 export const isClosedState = (state: unknown): state is ClosedState => isPlainObject(state) && 'closedBy' in state;
 
 /** Whether the index is complete for this definition, as far as its state tells. */
-export function serves(state: unknown, { space, index }: DefinedIndex): boolean {
+export function serves(state: unknown, defined: DefinedIndex): boolean {
+  if (!mayServe(state, defined)) return false;
+  if (!isBuiltState(state)) return true;
+  const { space, index } = defined;
+  const { version } = schemaVersionFor(space);
+  if (version === state.version) return !isEditedSource(state.source, index.source);
+  if (version < state.version || isSameSource(state.source, index.source)) return true;
+  return space.versioning?.namesIndex(index.name, state.version) === true;
+}
+
+/** Like `serves`, but for a caller that compares all rows. It accepts another source, which may be another build of one function. */
+export function mayServe(state: unknown, { space, index }: DefinedIndex): boolean {
   const { versioning } = space;
   const keepsSince = (version: number): boolean => versioning?.keepsIndex(index.name, version) !== false;
   // Unique and other indexes have different entries.
@@ -53,5 +66,5 @@ export function builtState(defined: DefinedIndex, before?: unknown): BuiltState 
   if (space.versioning === undefined || index.isOfTable) return index.isUnique;
   const { version } = space.versioning;
   const since = !serves(before, defined) ? version : isBuiltState(before) ? before.since : 1;
-  return { unique: index.isUnique, fingerprint: index.fingerprint, since, version };
+  return { unique: index.isUnique, fingerprint: index.fingerprint, source: index.source, since, version };
 }

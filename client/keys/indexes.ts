@@ -16,6 +16,7 @@ import { messageOf } from '../wire/message-of.ts';
 import { isTupleKey } from '../wire/placement/tuple-keys.ts';
 import { featureFamily } from './feature-keys.ts';
 import { fingerprintOf } from './fingerprint.ts';
+import { sourceHashesOf, type SourceHashes } from './function-source.ts';
 import { withKeyArgument } from './key-argument.ts';
 import { decodeParts, type PlainPart } from './key-parts.ts';
 import { decodeKey, encodeKey, type EncodedKey, type KeyPart } from './keys.ts';
@@ -62,8 +63,11 @@ export class Index {
   readonly stateKey: readonly KeyPart[];
   /** About the index function. A definition has no handle, so the next one that uses it emits this. @internal */
   warning: string | undefined;
+  /** The text of the application's function. @internal */
+  sourceText = '';
   readonly #valuesOf: IndexFunction<unknown>;
   #fingerprint: string | undefined;
+  #source: SourceHashes | undefined;
 
   constructor(space: string, name: string, valuesOf: IndexFunction<unknown>, isUnique: boolean, isOfTable = false) {
     this.space = space;
@@ -82,6 +86,11 @@ export class Index {
   /** Equal for functions that do the same, however they were compiled. Some different functions have equal ones too. */
   get fingerprint(): string {
     return (this.#fingerprint ??= fingerprintOf((value) => this.#valuesOf(value, [this.space, 'key', 1])));
+  }
+
+  /** @internal */
+  get source(): SourceHashes {
+    return (this.#source ??= sourceHashesOf(this.sourceText));
   }
 
   /** The entries of a row, by encoded key. @throws DtpError `value-invalid`, with the function's error as its cause. */
@@ -195,6 +204,7 @@ export function indexesOf(space: string, by: unknown = {}, unique: unknown = [],
     const warn = (message: string): void => void (index.warning = message);
     const fn = withKeyArgument(valuesOf as (value: unknown) => IndexValue, passKey, labelOf(space, name), warn);
     const index = new Index(space, name, fn, unique.includes(name));
+    index.sourceText = String(valuesOf);
     return index;
   });
 }

@@ -75,6 +75,8 @@ class Coverage {
   /** The next check starts at the page where the last one has failed, so that a failing lookup stays cheap. */
   #failedAfter: EncodedKey | undefined;
   #checkOfPresent: Promise<void> | undefined;
+  /** The check has left out rows. */
+  isPartial = false;
 
   isKnownAt({ at }: Moment): boolean {
     return at === NEWEST ? this.#coveredAt < Infinity : this.#coveredAt <= at;
@@ -95,6 +97,7 @@ class Coverage {
     } catch (error) {
       if (!(error instanceof DtpError) || error.code !== 'not-allowed') throw error;
       warnOfUnchecked(router, defined, 'this user may not read the whole space');
+      this.isPartial = true;
       at = 0;
     }
     this.#coveredAt = Math.min(this.#coveredAt, at);
@@ -106,6 +109,7 @@ class Coverage {
     for await (const page of scan(router, rowsOfSpace(defined.space.name), {}, { after, moment })) {
       if (count >= checkedRowsMax || bytes >= checkedBytesMax) {
         warnOfUnchecked(router, defined, `only the first ${count} rows were compared with it`);
+        this.isPartial = true;
         break;
       }
       const rows = page.rows.filter((row) => mayDiffer(defined, row));
@@ -135,7 +139,14 @@ export function isCoverageKnown(router: Router, defined: DefinedIndex, state: un
   const { space, index } = defined;
   const needsCheck =
     space.versioning === undefined ? space.validator?.hasMigrate === true : !isConfirmed(state, defined);
-  return !needsCheck || index.isOfTable || coverages.get(router)?.get(index)?.isKnownAt(moment) === true;
+  if (!needsCheck || index.isOfTable) return true;
+  const coverage = coverages.get(router)?.get(index);
+  return coverage?.isKnownAt(moment) === true && !(coverage.isPartial && needsAllRows(defined, state));
+}
+
+/** An index that was built without a version has no record of its function, so only the rows show whether a later version keeps it. */
+function needsAllRows({ space: { versioning }, index }: DefinedIndex, state: unknown): boolean {
+  return typeof state === 'boolean' && versioning !== undefined && versioning.version > 1 && !versioning.namesIndex(index.name, 1);
 }
 
 /** @throws (rejects with) DtpError `index-not-built`. */
@@ -149,7 +160,12 @@ export async function requireCoverage(
   const byIndex = coverages.get(router) ?? new WeakMap<Index, Coverage>();
   const coverage = byIndex.get(defined.index) ?? new Coverage();
   coverages.set(router, byIndex.set(defined.index, coverage));
-  return coverage.require(router, defined, moment);
+  if (!coverage.isKnownAt(moment)) await coverage.require(router, defined, moment);
+  if (!coverage.isPartial || !needsAllRows(defined, state)) return;
+  const { label, space, name } = defined.index;
+  const advice = 'Run db.migrate(space) first. If every row keeps its values in the index, list it in keepsIndexes.';
+  const message = `The ${label} was built without a version, and this handle cannot compare all rows with it. ${advice}`;
+  throw new DtpError('index-not-built', message, { space, index: name, advice });
 }
 
 /** For a row whose entries are not those that the definition gives it. */

@@ -1,6 +1,7 @@
 /** Compares a versioned definition with the record of its space, and makes the record that puts it into force. */
 import type { MigrationProgress, RecordedIndex, SpaceRecord } from '../formats/space-record.ts';
 import { inspect } from '../inspect.ts';
+import { isEditedSource, isSameSource } from '../keys/function-source.ts';
 import type { Index } from '../keys/indexes.ts';
 import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../keys/space.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -14,7 +15,7 @@ interface History {
 }
 
 /** An index that was built without a version has no fingerprint. */
-export type IndexInForce = Omit<RecordedIndex, 'fingerprint'> & { readonly fingerprint?: string };
+export type IndexInForce = Pick<RecordedIndex, 'name' | 'unique'> & Partial<RecordedIndex>;
 
 function historyOf({ details }: SpaceRecord): History {
   return { functions: [], oldestRow: 1, ...(details as Partial<History> | null) };
@@ -27,7 +28,7 @@ export const oldestRowOf = (record: SpaceRecord): number => historyOf(record).ol
 function recordedIndexesOf({ indexes }: SpaceDefinition): RecordedIndex[] {
   return indexes
     .filter(({ isOfTable }) => !isOfTable)
-    .map(({ name, isUnique, fingerprint }) => ({ name, unique: isUnique, fingerprint }));
+    .map(({ name, isUnique, fingerprint, source }) => ({ name, unique: isUnique, fingerprint, source }));
 }
 
 /** The record that puts the definition's version into force. */
@@ -92,7 +93,7 @@ export function requireCompatible(space: SpaceDefinition, record: SpaceRecord): 
 
 function firstMissing(some: readonly RecordedIndex[], others: readonly RecordedIndex[]): RecordedIndex | undefined {
   return some.find(
-    (a) => !others.some((b) => a.name === b.name && a.unique === b.unique && a.fingerprint === b.fingerprint),
+    (a) => !others.some((b) => a.name === b.name && a.unique === b.unique && a.fingerprint === b.fingerprint && !isEditedSource(a.source, b.source)),
   );
 }
 
@@ -107,7 +108,7 @@ function changeOfIndex({ indexes, versioning }: SpaceDefinition, old: IndexInFor
   if (index.isUnique !== old.unique) return 'it changes whether that index is unique';
   if (index.isOfTable) return undefined;
   if (versioning?.keepsIndex(old.name, from) === false) return 'its migration functions may change the indexed values';
-  const isSame = (old.fingerprint ?? index.fingerprint) === index.fingerprint;
+  const isSame = (old.fingerprint ?? index.fingerprint) === index.fingerprint && isSameSource(old.source ?? index.source, index.source);
   return isSame || versioning?.namesIndex(old.name, from) === true
     ? undefined
     : 'it changes the function of that index';

@@ -93,7 +93,9 @@ async function refusalByBuiltIndexes(router: Router, space: SpaceDefinition): Pr
     return undefined;
   } catch (error) {
     if (!(error instanceof DtpError) || error.code !== 'index-not-built') throw error;
-    const { index, key } = error.details;
+    const { index, key, advice } = error.details;
+    if (key === undefined)
+      return outdated(space, `not all rows can be compared with the built index ${inspect(index)}`, advice as string, { inForce: 1, index });
     const problem = `the built index ${inspect(index)} has other values for the row ${inspect(key)}`;
     return outdated(space, problem, 'Run db.migrate(space) first.', { inForce: 1, index, key });
   }

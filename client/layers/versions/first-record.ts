@@ -82,7 +82,7 @@ async function markIndexes(
   await (db as Handle).transaction((tx) => {
     tx.claim(space.name, version);
     for (const { name } of others) tx.delete(stateKeyOf(space.name, name));
-    for (const { name, unique, fingerprint } of isEmpty ? indexes : [])
-      tx.set(stateKeyOf(space.name, name), { unique, fingerprint, since: version, version } satisfies BuiltState);
+    for (const { name, unique, fingerprint, source } of isEmpty ? indexes : [])
+      tx.set(stateKeyOf(space.name, name), { unique, fingerprint, source, since: version, version } satisfies BuiltState);
   });
 }

@@ -1,6 +1,6 @@
 /** Tries a migration on all rows without writing. It is the dry run, and the first step of a real run. */
 import { inspect } from '../../inspect.ts';
-import { serves } from '../../keys/index-states.ts';
+import { mayServe } from '../../keys/index-states.ts';
 import type { Index } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
@@ -48,7 +48,7 @@ export class RowCheck {
     const [db, space, { calls }] = [this.#db, this.#space, this.#options];
     const own = space.indexes.filter((index) => !index.isOfTable);
     const states = await readStates(db, space.name, calls);
-    for (const index of own.filter((each) => serves(states.get(each.name), { space, index: each })))
+    for (const index of own.filter((each) => mayServe(states.get(each.name), { space, index: each })))
       this.#comparisons.set(index, new IndexComparison(db, space, index, calls));
     for await (const { rows } of this.#pagesOf(rowsOfSpace(space.name))) for (const row of rows) this.#checkRow(row);
     const built: Index[] = [];

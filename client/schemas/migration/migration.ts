@@ -10,7 +10,7 @@ import { pause } from '../../connection/retry.ts';
 import type { Router } from '../../connection/routing.ts';
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import { builtState, serves } from '../../keys/index-states.ts';
+import { builtState, mayServe } from '../../keys/index-states.ts';
 import { stateKeyOf, type Index } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey } from '../../keys/keys.ts';
@@ -38,7 +38,7 @@ import { progressKeyOf, type Progress } from './progress.ts';
 import type { Migrated, MigrateProgress } from './types.ts';
 import { changeRecord, readRecord } from '../records.ts';
 import { acceptedAs, fieldNameOf, planOf } from './row-plans.ts';
-import { allEntriesOf, closeIndexes, hasIndex, isMigrated, removedIndexes, statesIn, type States } from './states.ts';
+import { allEntriesOf, closeIndexes, closeToOlderVersions, hasIndex, isMigrated, removedIndexes, statesIn, type States } from './states.ts';
 import { targetOf, type Target } from './target.ts';
 
 export interface MigrationOptions {
@@ -167,8 +167,9 @@ export class Migration {
       if (stored?.version !== this.#version) tx.set(this.#key, this.#newProgress(built, dropped));
       // An index in force that has no state yet could be marked as built by the first write to an empty space.
       const names = [...built, ...dropped, ...this.#unserved(states), ...this.#lacking(record)];
+      const wasNarrowed = closeToOlderVersions(tx, space, states);
       closeIndexes(tx, space.name, states, { names, version: this.#version });
-      return names.some((name) => states.has(name));
+      return wasNarrowed || names.some((name) => states.has(name));
     });
     if (mayBeTrusted === undefined) return;
     if (mayBeTrusted) await pause(this.#router.environment, trustWaitMs);
@@ -412,7 +413,7 @@ export class Migration {
 
   #unserved(states: States): string[] {
     const space = this.#space;
-    return this.#indexes.filter((index) => !serves(states.get(index.name), { space, index })).map(({ name }) => name);
+    return this.#indexes.filter((index) => !mayServe(states.get(index.name), { space, index })).map(({ name }) => name);
   }
 
   #lacking({ indexes }: SpaceRecord): string[] {

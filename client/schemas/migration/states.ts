@@ -1,7 +1,7 @@
 /** Reads and changes the states of all indexes of a space. */
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { featureFamily } from '../../keys/feature-keys.ts';
-import { isClosedState, isConfirmed, type ClosedState } from '../../keys/index-states.ts';
+import { isBuiltState, isClosedState, isConfirmed, serves, type ClosedState } from '../../keys/index-states.ts';
 import { stateKeyOf } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
@@ -40,6 +40,18 @@ export function closeIndexes(
     tx.set(stateKeyOf(space, name), { closedBy: version } satisfies ClosedState);
   }
   return wasOpen;
+}
+
+/** A function with another source may differ for rows to come, although it does not for the present ones. Returns whether there is one. */
+export function closeToOlderVersions(tx: Transaction, space: SpaceDefinition, states: States): boolean {
+  let hasClosed = false;
+  for (const index of space.indexes) {
+    const state = states.get(index.name);
+    if (!isBuiltState(state) || serves(state, { space, index })) continue;
+    tx.set(index.stateKey, { ...state, since: schemaVersionFor(space).version });
+    hasClosed = true;
+  }
+  return hasClosed;
 }
 
 /** Selects the entries of all indexes of a space. Their names are strings, which come before numbers. */

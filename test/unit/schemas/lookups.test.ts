@@ -2,6 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { space } from '../../../client/index.ts';
+import { sourceHashesOf } from '../../../client/keys/function-source.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { scenario, upTo } from '../queues/helpers.ts';
 
@@ -123,4 +124,43 @@ it('renames a field in two deployments without a failed call', () =>
     }
     await db.migrate(programs[3].ticket);
     expect(warn).not.toHaveBeenCalled();
+  }));
+
+it('notices another threshold that no present row shows', () =>
+  scenario(async ({ db }) => {
+    const [from30, from40] = [(u) => u.age >= 30, (u) => u.age >= 40];
+    const user = (version, old, more = {}) => space('user', { version, by: { old }, ...more });
+    await fill(db, user(1, from30));
+    for (const changed of [user(1, from40), user(2, from40), user(2, (u) => u.age > 30)]) {
+      await expect(db.set(changed(35), { age: 35 })).rejects.toMatchObject({ code: 'space-outdated' });
+      await expect(db.count(changed.by.old.equals(true))).rejects.toMatchObject(notBuilt);
+    }
+    const reworded = (u) => !(u.age < 30);
+    for (const same of [user(1, reworded), user(2, reworded, { migrations: { 2: { keepsIndexes: ['old'] } } })]) {
+      await db.set(same(50), { age: 50 });
+      expect(await db.count(same.by.old.equals(true))).toBe(1);
+    }
+    await db.migrate(user(3, from40));
+    expect(await db.count(user(3, from40).by.old.equals(true))).toBe(1);
+    await expect(db.count(user(1, from30).by.old.equals(true))).rejects.toMatchObject(notBuilt);
+  }));
+
+it.each([
+  ["(user) => user.age > 1_000 && user.kind === 'a' // Why", 'e=>e.age>1e3&&e.kind==="a"'],
+  ['function (row) { return [row.a, 0.5,]; }', 'a=>[a.a,.5]'],
+  ['({ email }) => email.toLowerCase()', '({email:e})=>e.toLowerCase()'],
+])('takes %s for the same source as %s', (written, built) => {
+  expect(sourceHashesOf(written)).toEqual(sourceHashesOf(built));
+});
+
+it('refuses a cursor of equal bounds for another value', () =>
+  scenario(async ({ db }) => {
+    const user = withLimit(1, 18);
+    await db.setMany([1, 2].map((id) => [user('Oslo', id), { age: 1, city: 'Oslo' }]));
+    const equal = (bound) => ({ start: bound, through: bound });
+    for (const only of [(city) => user.by.city.range(equal(city)), (city) => equal(user(city))]) {
+      const { next: cursor } = await db.page(only('Oslo'), { limit: 1 });
+      expect((await db.page(only('Oslo'), { limit: 5, cursor })).rows).toHaveLength(1);
+      await expect(db.page(only('Bonn'), { limit: 5, cursor })).rejects.toThrow('another range');
+    }
   }));
