@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
-import { verifyProof } from '../../../client/index.ts';
+import { space, verifyProof } from '../../../client/index.ts';
 import { decodeKey } from '../../../client/keys/keys.ts';
 import { verifyLedger } from '../../../client/ledger/verify.ts';
 import { routerOf } from '../../../client/router-of.ts';
@@ -34,6 +34,16 @@ describe('the history of a key', () => {
       await expect(valuesOf(db, 'accounts')).rejects.toThrow('not under a prefix of the ledger');
       await db.ledger.add(['account']);
       expect(await db.ledger.verify()).toMatchObject({ intact: true, entries: 6, prefixes: [['account']] });
+    }));
+
+  it('and its proofs show the schema version', () =>
+    inCluster(async ({ db }) => {
+      await db.ledger.add('account');
+      const { version } = await db.set(space('account', { version: 3 }).from(alice), 1);
+      expect(await all(db.ledger.history(alice))).toEqual([{ version, value: 1, schemaVersion: 3 }]);
+      const proof = await db.ledger.prove(alice, version);
+      const isValid = (schemaVersion) => verifyProof({ ...proof, schemaVersion }, proof.root);
+      expect([proof.schemaVersion, 2, undefined].map(isValid)).toEqual([true, false, false]);
     }));
 
   it('has each of many concurrent writes, while one node after another is down', () =>
