@@ -36,6 +36,8 @@ const inCents = space('customer', z.object({ ...fields, cents: z.number() }), {
 const rowsPerCall = 250;
 const callsAtOnce = 8;
 const pauseMs = 50;
+/** Each sample stops the process for a full collection, which counts against the migration. */
+const heapEveryMs = 20_000;
 const rowsPerCity = 50;
 const emailOf = (id: number): string => `customer${id}@example.com`;
 
@@ -133,7 +135,7 @@ async function measure({ rows, callers }: Options, run: BenchmarkRun): Promise<v
   say(`setMany took ${number(setManySeconds)} s.`);
 
   const heap = [liveHeapBytes()];
-  const sampler = setInterval(() => heap.push(liveHeapBytes()), 5_000);
+  const sampler = setInterval(() => heap.push(liveHeapBytes()), heapEveryMs);
   run.atEnd(() => clearInterval(sampler));
   let shownPhase = '';
   const migrateAtMs = performance.now();
@@ -143,6 +145,7 @@ async function measure({ rows, callers }: Options, run: BenchmarkRun): Promise<v
   };
   const migrateSeconds = await application.during(callers, present, () => db.migrate(inCents, { onProgress }));
   clearInterval(sampler);
+  heap.push(liveHeapBytes());
 
   const results = {
     setManyPerSecond: rows / setManySeconds,

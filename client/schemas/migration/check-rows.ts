@@ -9,6 +9,7 @@ import type { Handle } from '../../layers/handle.ts';
 import type { OperationOptions } from '../../options.ts';
 import { rowsOfSpace, scan, type ScannedPage, type StoredRow } from '../../ranges/scan.ts';
 import type { Selector } from '../../ranges/selector.ts';
+import { inParallel } from '../../ranges/steps.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { hashOf, RepeatedHashes } from './duplicates.ts';
@@ -25,6 +26,7 @@ export interface CheckOptions {
 }
 
 const itemsMax = 100;
+const comparisonsAtOnce = 4;
 const keysOfDuplicateMax = 10;
 
 export class RowCheck {
@@ -51,9 +53,11 @@ export class RowCheck {
     for (const index of own.filter((each) => mayServe(states.get(each.name), { space, index: each })))
       this.#comparisons.set(index, new IndexComparison(db, space, index, calls));
     for await (const { rows } of this.#pagesOf(rowsOfSpace(space.name))) for (const row of rows) this.#checkRow(row);
-    const built: Index[] = [];
-    for (const index of own)
-      if (!(await this.#comparisons.get(index)?.isEqual((selectors) => this.#pagesOf(selectors)))) built.push(index);
+    const kept = new Set<Index>();
+    await inParallel(this.#comparisons.entries(), comparisonsAtOnce, async ([index, comparison]) => {
+      if (await comparison.isEqual((selectors) => this.#pagesOf(selectors))) kept.add(index);
+    });
+    const built = own.filter((index) => !kept.has(index));
     // The values of an index that has all of its entries are unique already.
     const duplicates = built.some((index) => index.isUnique) ? await this.#duplicates() : [];
     const droppedFields = [...this.#fields.values()];

@@ -38,7 +38,16 @@ import { progressKeyOf, type Progress } from './progress.ts';
 import type { Migrated, MigrateProgress } from './types.ts';
 import { changeRecord, readRecord } from '../records.ts';
 import { acceptedAs, fieldNameOf, planOf } from './row-plans.ts';
-import { allEntriesOf, closeIndexes, closeToOlderVersions, hasIndex, isMigrated, removedIndexes, statesIn, type States } from './states.ts';
+import {
+  allEntriesOf,
+  closeIndexes,
+  closeToOlderVersions,
+  hasIndex,
+  isMigrated,
+  removedIndexes,
+  statesIn,
+  type States,
+} from './states.ts';
 import { targetOf, type Target } from './target.ts';
 
 export interface MigrationOptions {
@@ -358,7 +367,7 @@ export class Migration {
       calls,
       writes: true,
       stepRowsMax: 250,
-      stepsAtOnce: 4,
+      stepsAtOnce: 6,
       renewsUpTo: this.#progress?.inForceAt?.at ?? -1,
       plan: (row) => this.#plan(row),
       transaction: (step) => this.#commit(this.#version, step),
