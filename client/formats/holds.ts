@@ -174,7 +174,12 @@ export class HoldRows {
 /** `values`: the head and the rows in which it continues. */
 export function withheldIn(values: readonly Value[]): Withheld {
   const bytes = Buffer.concat(values.map((value) => decode(value)[5] as Uint8Array));
-  const [partitions, writes, existing = [], claims = []] = packr.unpack(bytes) as [number[], (Key | Value)[], number[]?, Withheld['claims']?];
+  const [partitions, writes, existing = [], claims = []] = packr.unpack(bytes) as [
+    number[],
+    (Key | Value)[],
+    number[]?,
+    Withheld['claims']?,
+  ];
   return { partitions, writes, existing, claims };
 }
 

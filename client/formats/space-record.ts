@@ -61,7 +61,8 @@ export const spaceIdOfRow = (key: Key): SpaceId => key.slice(rowStart.length, -r
 /** The prefixes of a space's plain keys and of its families. */
 export const prefixesOfSpace = (id: SpaceId): Key[] => [`\x02${id}\0`, `\x05\x02${id}\0`];
 /** The encoded form of `definitionKey` in layers/tables/definition.ts. */
-export const tableKeyOf = (id: SpaceId): Key => `${featureRange.from}\x02table\0\x02${id}\0\x02definition\0\0\x21\x80\0\0\0\0\0\0\0`;
+export const tableKeyOf = (id: SpaceId): Key =>
+  `${featureRange.from}\x02table\0\x02${id}\0\x02definition\0\0\x21\x80\0\0\0\0\0\0\0`;
 export const isIndexKey = (key: Key): boolean => key.startsWith(indexStart);
 
 /** Where the name of the space begins in a row's key or an index key, or -1 if the key is of no space. */
@@ -84,7 +85,14 @@ export function spacePrefixOf(key: Key): Key | undefined {
 
 export function encodeSpaceRecord(record: SpaceRecord): Uint8Array {
   const { version, newestRow, indexes, migration, details, hasTableIndexes } = record;
-  return encodeValue({ version, newestRow, indexes, migration, details, ...(hasTableIndexes === true && { hasTableIndexes }) });
+  return encodeValue({
+    version,
+    newestRow,
+    indexes,
+    migration,
+    details,
+    ...(hasTableIndexes === true && { hasTableIndexes }),
+  });
 }
 
 /** @throws DtpError `bad-message` if the value is not a record. */

@@ -33,9 +33,12 @@ export function sourceHashesOf(source: string): SourceHashes {
   return { code: hashOf(code), literals: hashOf(literals) };
 }
 
-const numberOf = (text: string): number | undefined => (/^\.?\d/.test(text) ? Number(text.replaceAll(/[_n]/g, '')) : undefined);
+const numberOf = (text: string): number | undefined =>
+  /^\.?\d/.test(text) ? Number(text.replaceAll(/[_n]/g, '')) : undefined;
 
-export const isSameSource = (a: SourceHashes, b: SourceHashes): boolean => a.code === b.code && a.literals === b.literals;
+export const isSameSource = (a: SourceHashes, b: SourceHashes): boolean =>
+  a.code === b.code && a.literals === b.literals;
 
 /** No compiler changes only a literal, so the function was edited. */
-export const isEditedSource = (a: SourceHashes, b: SourceHashes): boolean => a.code === b.code && a.literals !== b.literals;
+export const isEditedSource = (a: SourceHashes, b: SourceHashes): boolean =>
+  a.code === b.code && a.literals !== b.literals;

@@ -146,7 +146,12 @@ export function isCoverageKnown(router: Router, defined: DefinedIndex, state: un
 
 /** An index that was built without a version has no record of its function, so only the rows show whether a later version keeps it. */
 function needsAllRows({ space: { versioning }, index }: DefinedIndex, state: unknown): boolean {
-  return typeof state === 'boolean' && versioning !== undefined && versioning.version > 1 && !versioning.namesIndex(index.name, 1);
+  return (
+    typeof state === 'boolean' &&
+    versioning !== undefined &&
+    versioning.version > 1 &&
+    !versioning.namesIndex(index.name, 1)
+  );
 }
 
 /** @throws (rejects with) DtpError `index-not-built`. */

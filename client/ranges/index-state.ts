@@ -5,7 +5,7 @@
  * complete if it arrives while its reader trusts the state, or if the index was built at the page's timestamp.
  */
 import type { Router } from '../connection/routing.ts';
-import { isBuiltState, isClosedState, serves, type DefinedIndex } from '../keys/index-states.ts';
+import { isBuiltState, isClosedState, mayServe, serves, type DefinedIndex } from '../keys/index-states.ts';
 import type { Index } from '../keys/indexes.ts';
 import { encodeKey } from '../keys/keys.ts';
 import { schemaVersionFor } from '../keys/space.ts';
@@ -147,7 +147,9 @@ function reasonOf({ space, index }: DefinedIndex, state: unknown): [reason: stri
     !isClosedState(state) && state !== undefined && !space.versioning.keepsIndex(index.name, newest || 1);
   const hint = mayBeKept
     ? ' If the functions in migrations leave its values as they are, name it in keepsIndexes.'
-    : '';
+    : mayServe(state, { space, index })
+      ? ' Its function has another source. If it gives the same values, name the index in keepsIndexes.'
+      : '';
   return [`is not built for version ${version} yet`, `db.migrate(space) builds it.${hint}`];
 }
 

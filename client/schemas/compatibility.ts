@@ -93,7 +93,14 @@ export function requireCompatible(space: SpaceDefinition, record: SpaceRecord): 
 
 function firstMissing(some: readonly RecordedIndex[], others: readonly RecordedIndex[]): RecordedIndex | undefined {
   return some.find(
-    (a) => !others.some((b) => a.name === b.name && a.unique === b.unique && a.fingerprint === b.fingerprint && !isEditedSource(a.source, b.source)),
+    (a) =>
+      !others.some(
+        (b) =>
+          a.name === b.name &&
+          a.unique === b.unique &&
+          a.fingerprint === b.fingerprint &&
+          !isEditedSource(a.source, b.source),
+      ),
   );
 }
 
@@ -108,7 +115,9 @@ function changeOfIndex({ indexes, versioning }: SpaceDefinition, old: IndexInFor
   if (index.isUnique !== old.unique) return 'it changes whether that index is unique';
   if (index.isOfTable) return undefined;
   if (versioning?.keepsIndex(old.name, from) === false) return 'its migration functions may change the indexed values';
-  const isSame = (old.fingerprint ?? index.fingerprint) === index.fingerprint && isSameSource(old.source ?? index.source, index.source);
+  const isSame =
+    (old.fingerprint ?? index.fingerprint) === index.fingerprint &&
+    isSameSource(old.source ?? index.source, index.source);
   return isSame || versioning?.namesIndex(old.name, from) === true
     ? undefined
     : 'it changes the function of that index';

@@ -17,7 +17,11 @@ export class SpaceClaims {
     const { name } = space;
     const earlier = this.#versions.get(name);
     // Nodes see only that the commit knows the table, and would take that for all of its rows.
-    if (earlier !== undefined && !this.isExplicit(name) && hasTableIndexes(space) !== (this.#tables?.has(name) === true)) {
+    if (
+      earlier !== undefined &&
+      !this.isExplicit(name) &&
+      hasTableIndexes(space) !== (this.#tables?.has(name) === true)
+    ) {
       const message = `Space ${inspect(name)} is a table of the gateway. Make all its writes through tableSpace(db, space).`;
       throw new DtpError('space-outdated', message, { space: name, reason: 'table' });
     }

@@ -9,7 +9,14 @@ import { featureFamily } from '../../keys/feature-keys.ts';
 import { stateKeyOf } from '../../keys/indexes.ts';
 import { inSpace, type Parts } from '../../keys/space.ts';
 import { addEntries } from '../../layers/indexes/passes.ts';
-import { definitionKey, isMaintained, progressKey, tableList, type IndexDefinition, type TableDefinition } from '../../layers/tables/definition.ts';
+import {
+  definitionKey,
+  isMaintained,
+  progressKey,
+  tableList,
+  type IndexDefinition,
+  type TableDefinition,
+} from '../../layers/tables/definition.ts';
 import { markTableIndexes } from '../../layers/tables/index-mark.ts';
 import { expiryOf, keyValuesOf } from '../../layers/tables/rows.ts';
 import type { Transaction } from '../../layers/transaction.ts';
@@ -160,7 +167,8 @@ class Change {
     if (isDeleting || isChangingExpiry(definition)) await refuseUnknownIndexes(this.#db, this.#table);
     else await refuseUnknownVersion(this.#db, this.#table);
     if (!isDeleting && dropped.some(isMaintained)) return this.#close(dropped);
-    if (this.#table.space.versioning !== undefined && built.length + dropped.length > 0) await markTableIndexes(this.#db, name);
+    if (this.#table.space.versioning !== undefined && built.length + dropped.length > 0)
+      await markTableIndexes(this.#db, name);
     if (isDeleting) {
       await new Promise<void>((resolve) => routerOf(this.#db).later(1.25 * trustMs, resolve));
       await this.#overRows(remove);
@@ -193,8 +201,12 @@ class Change {
     const { name, definition } = this.#table;
     await this.#step((tx) => dropped.forEach((index) => tx.delete(stateKeyOf(name, index.name))));
     await new Promise<void>((resolve) => routerOf(this.#db).later(1.25 * tableTrustMs, resolve));
-    const indexes = definition.indexes.map((index) => (dropped.includes(index) ? { ...index, isTrusted: false } : index));
-    await this.#step((tx) => tx.set(definitionKey(name), { ...definition, revision: definition.revision + 1, indexes }));
+    const indexes = definition.indexes.map((index) =>
+      dropped.includes(index) ? { ...index, isTrusted: false } : index,
+    );
+    await this.#step((tx) =>
+      tx.set(definitionKey(name), { ...definition, revision: definition.revision + 1, indexes }),
+    );
   }
 
   async #refresh(tx: Transaction, keys: readonly Parts[], built: readonly string[]): Promise<void> {

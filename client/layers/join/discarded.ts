@@ -76,10 +76,15 @@ export class Discarded {
    * Makes the writes in one transaction, which also replaces or deletes the record. `overwrites` is asked about each key that has
    * changed, and may throw. Resolves to false, and writes nothing, if a key changes meanwhile.
    */
-  async complete(record: BranchRecord | undefined, overwrites: (key: Key, isOutdated: boolean) => boolean): Promise<boolean> {
+  async complete(
+    record: BranchRecord | undefined,
+    overwrites: (key: Key, isOutdated: boolean) => boolean,
+  ): Promise<boolean> {
     const router = this.#router;
     const { writes: all, reads, claims } = await this.#writes();
-    const writes = all.filter(({ key, changed, isOutdated = false }) => !changed || overwrites(decodeKey(key), isOutdated));
+    const writes = all.filter(
+      ({ key, changed, isOutdated = false }) => !changed || overwrites(decodeKey(key), isOutdated),
+    );
     const recordPut = {
       ...(await rowOf(router, this.#record)),
       value: record === undefined ? null : encodeValue(record),
@@ -87,7 +92,8 @@ export class Discarded {
     const puts = [recordPut, ...writes, ...reads, ...(await this.#deletions())];
     // The writes and the record were one transaction before, so only deletions can be left over.
     const rest = puts.splice(limits.transactionKeysMax);
-    if (!(await new BatchCall(router, puts, {}, { byHand: true, completes: this.#record, claims }).begin())) return false;
+    if (!(await new BatchCall(router, puts, {}, { byHand: true, completes: this.#record, claims }).begin()))
+      return false;
     const progress = {
       hasChanged: true,
       summary: 'The transaction is complete',
@@ -123,7 +129,9 @@ export class Discarded {
     }
     const versionOf = async (key: EncodedKey): Promise<Version> => (await rowOf(this.#router, key)).seen;
     const { outdated, reads } = await checkSpaces(this.#router, { writes: result, claims, discardedAt }, versionOf);
-    const marked = result.map((write) => (outdated.has(spaceIdOfKey(write.key)) ? { ...write, changed: true, isOutdated: true } : write));
+    const marked = result.map((write) =>
+      outdated.has(spaceIdOfKey(write.key)) ? { ...write, changed: true, isOutdated: true } : write,
+    );
     return { writes: marked, reads, claims };
   }
 }

@@ -46,7 +46,8 @@ export interface IndexDefinition extends KeySchema, Billing {
   isTrusted?: boolean;
 }
 
-export const isMaintained = ({ status, isTrusted }: IndexDefinition): boolean => status !== 'DELETING' || isTrusted === true;
+export const isMaintained = ({ status, isTrusted }: IndexDefinition): boolean =>
+  status !== 'DELETING' || isTrusted === true;
 
 export interface TableDefinition extends KeySchema, Billing {
   readonly name: string;

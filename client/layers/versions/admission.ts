@@ -5,12 +5,7 @@ import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { requireCoverage } from '../../ranges/index-coverage.ts';
 import { present } from '../../ranges/instant.ts';
 import { routerOf } from '../../router-of.ts';
-import {
-  indexesInForce,
-  outdated,
-  requireCompatible,
-  requireKept,
-} from '../../schemas/compatibility.ts';
+import { indexesInForce, outdated, requireCompatible, requireKept } from '../../schemas/compatibility.ts';
 import { knownRecord, readRecord } from '../../schemas/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
@@ -95,7 +90,10 @@ async function refusalByBuiltIndexes(router: Router, space: SpaceDefinition): Pr
     if (!(error instanceof DtpError) || error.code !== 'index-not-built') throw error;
     const { index, key, advice } = error.details;
     if (key === undefined)
-      return outdated(space, `not all rows can be compared with the built index ${inspect(index)}`, advice as string, { inForce: 1, index });
+      return outdated(space, `not all rows can be compared with the built index ${inspect(index)}`, advice as string, {
+        inForce: 1,
+        index,
+      });
     const problem = `the built index ${inspect(index)} has other values for the row ${inspect(key)}`;
     return outdated(space, problem, 'Run db.migrate(space) first.', { inForce: 1, index, key });
   }

@@ -83,6 +83,12 @@ async function markIndexes(
     tx.claim(space.name, version);
     for (const { name } of others) tx.delete(stateKeyOf(space.name, name));
     for (const { name, unique, fingerprint, source } of isEmpty ? indexes : [])
-      tx.set(stateKeyOf(space.name, name), { unique, fingerprint, source, since: version, version } satisfies BuiltState);
+      tx.set(stateKeyOf(space.name, name), {
+        unique,
+        fingerprint,
+        source,
+        since: version,
+        version,
+      } satisfies BuiltState);
   });
 }

@@ -1,5 +1,11 @@
 /** Checks a client's commit against the rules of versioned spaces (../space-rules.ts), when it is the commit's turn. */
-import { isIndexKey, spaceIdOfKey, spaceNameOfId, tableKeyOf, type SpaceId } from '../../../client/formats/space-record.ts';
+import {
+  isIndexKey,
+  spaceIdOfKey,
+  spaceNameOfId,
+  tableKeyOf,
+  type SpaceId,
+} from '../../../client/formats/space-record.ts';
 import type { ErrorCode } from '../../../client/wire/errors.ts';
 import { addNames } from '../../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../../client/wire/messages/messages.ts';

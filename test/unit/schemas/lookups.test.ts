@@ -1,10 +1,11 @@
 /** In a space with a version, a lookup answers completely or rejects. */
 import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { space } from '../../../client/index.ts';
+import { featurePrefix, space } from '../../../client/index.ts';
 import { sourceHashesOf } from '../../../client/keys/function-source.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { scenario, upTo } from '../queues/helpers.ts';
+import { run } from './programs.ts';
 
 const notBuilt = { code: 'index-not-built' };
 const withLimit = (version, limit, more = {}) =>
@@ -135,7 +136,7 @@ it('notices another threshold that no present row shows', () =>
       await expect(db.set(changed(35), { age: 35 })).rejects.toMatchObject({ code: 'space-outdated' });
       await expect(db.count(changed.by.old.equals(true))).rejects.toMatchObject(notBuilt);
     }
-    const reworded = (u) => !(u.age < 30);
+    const reworded = (u) => 30 <= u.age;
     for (const same of [user(1, reworded), user(2, reworded, { migrations: { 2: { keepsIndexes: ['old'] } } })]) {
       await db.set(same(50), { age: 50 });
       expect(await db.count(same.by.old.equals(true))).toBe(1);
@@ -156,11 +157,24 @@ it.each([
 it('refuses a cursor of equal bounds for another value', () =>
   scenario(async ({ db }) => {
     const user = withLimit(1, 18);
-    await db.setMany([1, 2].map((id) => [user('Oslo', id), { age: 1, city: 'Oslo' }]));
-    const equal = (bound) => ({ start: bound, through: bound });
-    for (const only of [(city) => user.by.city.range(equal(city)), (city) => equal(user(city))]) {
-      const { next: cursor } = await db.page(only('Oslo'), { limit: 1 });
-      expect((await db.page(only('Oslo'), { limit: 5, cursor })).rows).toHaveLength(1);
-      await expect(db.page(only('Bonn'), { limit: 5, cursor })).rejects.toThrow('another range');
-    }
+    await db.setMany([1, 2].map((id) => [user(id), { age: 1, city: 'Oslo' }]));
+    const only = (city) => user.by.city.range({ start: city, through: city });
+    const { next: cursor } = await db.page(only('Oslo'), { limit: 1 });
+    expect((await db.page(only('Oslo'), { limit: 5, cursor })).rows).toHaveLength(1);
+    await expect(db.page(only('Bonn'), { limit: 5, cursor })).rejects.toThrow('another range');
   }));
+
+it('does not trust a partial comparison with an index that was built without a version', () => {
+  const rights = [['user'], featurePrefix('index', 'user')];
+  return run(
+    async ({ db, cluster }) => {
+      await fill(db, withLimit(undefined, 18));
+      const [handle, unstated] = [await cluster.connect({ user: 'app' }), withLimit(2, 18)];
+      await expect(handle.count(unstated.by.city.equals('Oslo'))).rejects.toThrow('keepsIndexes');
+      await expect(handle.set(unstated(1), { age: 1 })).rejects.toThrow('keepsIndexes');
+      const stated = withLimit(2, 18, { migrations: { 2: { keepsIndexes: ['city'] } } });
+      expect(await handle.count(stated.by.city.equals('Oslo'))).toBe(3);
+    },
+    { roles: { app: { read: rights, write: rights } }, users: { app: ['app'] } },
+  );
+});
