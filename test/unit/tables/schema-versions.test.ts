@@ -102,7 +102,7 @@ test.each(['version', 'table'])('refuses writes that bypass the index of a table
   }),
 );
 
-test('keeps an index that the gateway builds during a migration', () =>
+test('gives entries to an index that is added to the table during a migration', () =>
   scenario(async ({ db, cluster, sleep }) => {
     const api = apiOf(await cluster.connect(), space('things', Thing, { version: 2 }));
     await db.set(space('things', Thing, { version: 1, by: { kind: (thing) => thing.kind } })('a'), { amount: 3 });
