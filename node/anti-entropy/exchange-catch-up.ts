@@ -9,10 +9,12 @@ import type { waiting } from '../store/cold-reads.ts';
 import { LogReader } from './exchange-log.ts';
 import type { Asked, Room, Stage } from './exchange-stage.ts';
 import { Walk, type WalkOptions } from './exchange-walk.ts';
-import type { Gap } from './gaps.ts';
+import { startOf, type Gap, type Missed } from './gaps.ts';
 
 export class CatchUp implements Stage {
   readonly gap: Gap;
+  /** The gap's commits are newer than this. */
+  readonly start: Version;
   readonly #options: WalkOptions;
   /** Null below the feature level. Null for a copy too, which would read the whole log again for each few partitions. */
   readonly #log: LogReader | null;
@@ -20,6 +22,7 @@ export class CatchUp implements Stage {
 
   constructor(options: WalkOptions, gap: Gap) {
     this.gap = gap;
+    this.start = startOf(gap);
     this.#options = options;
     this.#log = options.hasSegments && !gap.isOfCopy ? new LogReader({ ...options, gap }) : null;
     this.#stage = this.#log ?? this.#search(null);
@@ -29,9 +32,11 @@ export class CatchUp implements Stage {
     return this.#stage.progress;
   }
 
-  /** Up to this version it has fetched what it could find. */
-  get reached(): Version {
-    return this.#log !== null && this.#logFloor <= this.gap.since ? this.#log.reached : this.gap.since;
+  /** The part of the gap that it has not fetched yet. */
+  get left(): Missed {
+    const { versions, since } = this.gap;
+    const reached = this.#log !== null && this.#logFloor <= this.start ? this.#log.reached : this.start;
+    return { versions: versions.filter((version) => version > reached), since: Math.max(since, reached) };
   }
 
   /** The end of the peer's log when the catch-up began. */
@@ -45,7 +50,7 @@ export class CatchUp implements Stage {
 
   /** Call when a stage has ended. Returns false if it was the last. */
   beginNextStage(): boolean {
-    if (this.#stage !== this.#log || this.#logFloor <= this.gap.since) return false;
+    if (this.#stage !== this.#log || this.#logFloor <= this.start) return false;
     this.#stage = this.#search(this.#logFloor);
     return true;
   }
@@ -55,12 +60,12 @@ export class CatchUp implements Stage {
   }
 
   #search(upTo: Version | null): Walk {
-    const { since, partitions, isOfCopy } = this.gap;
+    const { partitions, isOfCopy } = this.gap;
     const wanted = new Set(partitions);
     return new Walk({
       ...this.#options,
       ...(isOfCopy ? { shared: [], outOfSync: partitions } : { outOfSync: [] }),
-      only: { above: since, upTo },
+      only: { above: this.start, upTo },
       isSkipped: (partition) => !wanted.has(partition) || this.#options.isSkipped(partition),
       passed: () => {},
     });

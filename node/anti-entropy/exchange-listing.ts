@@ -103,7 +103,15 @@ export class Listings {
     // A segment that is larger than a question would never be read whole, and so never be checked against its sum.
     const segments = store.versions.segments.of(partition, leaf);
     const readsToEnd = isFirst && segments?.fence(segments.indexBehind(after)) === after;
-    const options = { until: range.until, salt, rowsMax, readsToEnd, isOutOfSync: this.#outOfSync.has(partition) };
+    const workMax = store.versions.segments.sizes.rowsPerStep;
+    const options = {
+      until: range.until,
+      salt,
+      rowsMax,
+      workMax,
+      readsToEnd,
+      isOutOfSync: this.#outOfSync.has(partition),
+    };
     return pieceOf(isEmpty ? [] : store.rows(partition, leaf, after), options);
   }
 

@@ -6,13 +6,17 @@
  */
 import { each } from '../../client/wire/messages/flat.ts';
 import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
+import { versionsPerRequestMax } from '../../client/wire/messages/repair-messages.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import type { Topology } from '../membership/topology.ts';
+import type { History } from '../store/history/history.ts';
+import type { Note } from '../store/history/note.ts';
+import { firstWhere } from '../store/history/sorted.ts';
 import type { Store } from '../store/store.ts';
 import { hasBit, setBit } from './exchange-messages.ts';
 import { Pulls, type PullsOptions } from './exchange-pulls.ts';
 import type { Asked, Room, Stage } from './exchange-stage.ts';
-import type { Gap } from './gaps.ts';
+import { startOf, type Gap } from './gaps.ts';
 
 type LogWanted = MessageOf<typeof Tag.logWanted>;
 type Logged = MessageOf<typeof Tag.logged>;
@@ -26,6 +30,7 @@ export interface LogReaderOptions extends Omit<PullsOptions, 'ended'> {
 /** The reader looks up all keys of a page in one turn. */
 const keysPerPageMax = 1_024;
 const changesPerPageMax = 8_192;
+const changesPerSeek = 32;
 const bytesPerVersion = 10;
 
 export class LogReader implements Stage {
@@ -41,7 +46,7 @@ export class LogReader implements Stage {
     const { topology, gap } = options;
     this.#options = options;
     this.#pulls = new Pulls(options);
-    this.#place = [gap.since, 0];
+    this.#place = [startOf(gap), 0];
     this.#partitions = new Uint8Array(Math.ceil(topology.view.partitions / 8));
     for (const partition of gap.partitions) setBit(this.#partitions, partition);
   }
@@ -52,7 +57,7 @@ export class LogReader implements Stage {
   }
 
   get progress(): Stage['progress'] {
-    const { since, partitions } = this.#options.gap;
+    const [since, { partitions }] = [startOf(this.#options.gap), this.#options.gap];
     const share = (this.#place[0] - since) / Math.max(1, (this.bounds?.latest ?? Infinity) - since);
     return { done: Math.floor(Math.max(0, Math.min(1, share)) * partitions.length), total: partitions.length };
   }
@@ -62,9 +67,12 @@ export class LogReader implements Stage {
     if (!hasMorePages || this.#isPageInFlight || this.#pulls.waiting >= 2 * keysPerPageMax)
       return this.#pulls.waiting > 0 ? this.#pulls.ask(request, atMost) : null;
     this.#isPageInFlight = true;
+    const { versions } = this.#options.gap;
+    const first = firstWhere(versions.length, (i) => (versions[i] as Version) > this.#place[0]);
+    const single = versions.slice(first, first + versionsPerRequestMax);
     const page: Asked<Logged> = {
       // Each page must wait for the one before it, so it may be larger than other answers.
-      question: [Tag.logWanted, request, this.#partitions, ...this.#place, windowBytes],
+      question: [Tag.logWanted, request, this.#partitions, ...this.#place, windowBytes, single],
       keysIn: ([, , changes]) => changes.filter((_, i) => i % 2 === 0) as Key[],
       take: (answer) => this.#take(answer),
     };
@@ -72,11 +80,12 @@ export class LogReader implements Stage {
   }
 
   #take([, , changes, since, skip, floor, latest]: Logged): void {
-    const { topology, store } = this.#options;
+    const { topology, store, gap } = this.#options;
     for (const [key, version] of each<[Key, Version]>(changes, 2))
       if (store.versions.isNewer(topology.partitionOf(key), key, version)) this.#pulls.want(key, version);
     this.#isPageInFlight = false;
-    this.#place = [since, skip];
+    const hasReadSingle = since >= (gap.versions.at(-1) ?? 0);
+    this.#place = hasReadSingle && since < gap.since ? [gap.since, 0] : [since, skip];
     this.bounds ??= { floor, latest };
   }
 }
@@ -85,7 +94,7 @@ export class LogReader implements Stage {
 export function logPage(
   topology: Pick<Topology, 'own' | 'vouchesFor'>,
   { past: { history }, syncState }: Pick<Store, 'past' | 'syncState'>,
-  [, request, partitions, since, skip, atMost]: LogWanted,
+  [, request, partitions, since, skip, atMost, versions]: LogWanted,
 ): Logged {
   // A copy that is out of sync may have keys that were deleted long ago.
   const isOffered = (partition: number): boolean =>
@@ -98,7 +107,8 @@ export function logPage(
     return [Tag.logged, request, flat, ...next, floor, history.latest];
   };
   let [passed, bytes, lastVersion, passedOfVersion] = [0, 0, 0, 0];
-  for (const { key, partition, version } of history.changesAfter(since)) {
+  const log = versions.length > 0 ? changesAt(history, versions) : history.changesAfter(since);
+  for (const { key, partition, version } of log) {
     if (version !== lastVersion) [lastVersion, passedOfVersion] = [version, 0];
     const isFull = bytes >= atMost || changes.size >= keysPerPageMax || passed - skip >= changesPerPageMax;
     if (isFull && passed > skip) return page(version - 1, passedOfVersion);
@@ -107,5 +117,18 @@ export function logPage(
     if (!changes.has(key)) bytes += key.length + bytesPerVersion;
     changes.set(key, version);
   }
-  return page(history.latest, 0);
+  return page(versions.at(-1) ?? history.latest, 0);
+}
+
+/** It seeks only across many other changes, because a seek looks into every later run of the history. */
+function* changesAt(history: History, versions: readonly Version[]): Generator<Note> {
+  let [log, others]: [Iterator<Note, undefined> | null, number] = [null, 0];
+  for (let at = 0; at < versions.length;) {
+    log ??= history.changesAfter((versions[at] as Version) - 1)[Symbol.iterator]();
+    const change: Note | undefined = log.next().value;
+    if (change === undefined) return;
+    while (change.version > (versions[at] ?? Infinity)) [at, others] = [at + 1, 0];
+    if (change.version === versions[at]) yield change;
+    else if (++others === changesPerSeek) log = null;
+  }
 }

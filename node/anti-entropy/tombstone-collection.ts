@@ -203,7 +203,7 @@ export class TombstoneCollection {
     const { store, log } = this.#options;
     log.error({ partition, key: Buffer.from(key, 'latin1').toString('hex') }, 'another replica has a key that is missing here');
     this.counters.missed++;
-    store.markOutOfSync(partition, 'another replica had a key that was missing here');
+    store.markOutOfSync(partition, 'another replica had a key that was missing here', [store.versions.suspectAround(partition, key)]);
   }
 
   /**

@@ -169,7 +169,9 @@ export function readRows(store: LeafSource, { leaf, after, at, bytesMax, rowsMax
     let rowsLeft = rowsMax;
     for (const [key] of store.rows(partition, index, after)) if (key === next || --rowsLeft <= 0) break;
     if (!store.syncState.damaged.has(partition))
-      store.markOutOfSync(partition, 'a row is damaged or not in the place of its key');
+      store.markOutOfSync(partition, 'a row is damaged or not in the place of its key', [
+        { leaf: index, after, until: next },
+      ]);
   }
   return { digests: emptyBlock, unread: [], rows, next };
 }

@@ -4,7 +4,8 @@
  *
  * An exchange has already fetched all newer versions from the source. So if the source has a version of a key within
  * its history, the newest local version lies within that history too. For each such key the source is asked for all
- * earlier versions, since its newest may be one of them.
+ * earlier versions, since its newest may be one of them. After damage to a large leaf, that is needed only where rows
+ * were lost (store/segments/lost-ranges.ts).
  */
 import { limits } from '../../client/wire/limits.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
@@ -15,13 +16,15 @@ import type { Pacer } from '../anti-entropy/pacer.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import { workPerSkippedRow, type RecentRows } from '../store/blocks/recent-rows.ts';
+import { isBehind } from '../store/hash.ts';
+import type { Suspect } from '../store/segments/segment-tally.ts';
 import { bytesOfRow } from '../store/history/pages.ts';
 import type { Entry, Store } from '../store/store.ts';
 import { waiting } from '../store/cold-reads.ts';
 
 export interface HistoryTransferOptions {
-  readonly topology: Pick<Topology, 'partitionOf' | 'groupOf' | 'full'>;
-  readonly store: Pick<Store, 'cold' | 'past' | 'tree' | 'blocks' | 'head' | 'versions'>;
+  readonly topology: Pick<Topology, 'partitionOf' | 'groupOf' | 'full' | 'movesOf'>;
+  readonly store: Pick<Store, 'cold' | 'past' | 'tree' | 'blocks' | 'head' | 'versions' | 'syncState' | 'rows'>;
   readonly outbox: Outbox;
   readonly pacer: Pick<Pacer, 'whenFree' | 'work' | 'hasForegroundWork'>;
   readonly pageRowsMax: number;
@@ -179,9 +182,23 @@ export class HistoryTransfer {
 
   /** The rest of the job's current leaf. It is read only if it may have a version above the floor. */
   #recentRows({ partition, leaf, after, floor }: Job): RecentRows {
-    const { versions, blocks } = this.#options.store;
-    const bound = versions.newest.inLeaf(partition, leaf);
-    return bound > floor ? blocks.recentRows(partition, leaf, after, floor) : { rows: [], work: 0, newest: bound };
+    const { topology, store } = this.#options;
+    const bound = store.versions.newest.inLeaf(partition, leaf);
+    if (bound <= floor) return { rows: [], work: 0, newest: bound };
+    // A move also needs the versions that only other replicas have voted for.
+    const isMoving = topology.movesOf(partition).some(({ isSettled }) => !isSettled);
+    const lost = isMoving ? undefined : store.syncState.lostIn(partition)?.behind(leaf, after);
+    if (lost === undefined) return store.blocks.recentRows(partition, leaf, after, floor);
+    return { rows: this.#rowsIn(partition, lost), work: 0, newest: Math.min(bound, store.past.newest) };
+  }
+
+  *#rowsIn(partition: number, ranges: readonly Suspect[]): RecentRows['rows'] {
+    for (const { leaf, after, until } of ranges) {
+      for (const row of this.#options.store.rows(partition, leaf, after)) {
+        if (until !== null && isBehind(row[0], until)) break;
+        yield row;
+      }
+    }
   }
 
   #keep(rows: Rows, floors: ReadonlyMap<number, Version>): void {

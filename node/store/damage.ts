@@ -10,8 +10,10 @@
  * what was mended must stay so. If one of these does not hold, the tree by which LMDB finds its rows is damaged, and nothing that is put
  * there can be relied on: then the node stops, and is to be replaced.
  */
+import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { RepairStep } from './branch-reading.ts';
+import { LostRanges } from './segments/lost-ranges.ts';
 import { repairSegments } from './segments/segment-repair.ts';
 import type { Suspect } from './segments/segment-tally.ts';
 import type { SyncState } from './sync-state.ts';
@@ -61,6 +63,8 @@ export class Damage {
   #skipped = new Set<number>();
   #toRepair: readonly Suspect[] = [];
   #isPartial = false;
+  /** The next step waits for the removal of a damaged row, which could mislead it. */
+  #isRemoving = false;
   /** Data rows that were found damaged. */
   rows = 0;
 
@@ -90,11 +94,25 @@ export class Damage {
       this.#stop(`a partition was repaired ${mendsMax} times, and again ${why}`, partition);
     }
     if (isNew) this.#suspects.set(partition, []);
-    syncState.damage(partition, why);
+    const collected = versions().tombstones.collected(partition);
+    syncState.damage(partition, why, syncState.isInSync(partition) ? new LostRanges(this.#dividedLeaves(partition), collected) : undefined);
     versions().markIncomplete(partition);
     this.#note(partition, suspects);
     // Before anything is written that removes the damage, or after a crash there would be no damage, and the partition in sync.
     if (this.#isOpen) table.write([...versions().tombstones.puts(partition), syncState.put()], () => {});
+  }
+
+  /** A key that was deleted long ago may have come back. Its history needs that deletion, in case it is written again. */
+  installed(partition: number, key: Key, version: Version): void {
+    const lost = this.#parts.syncState.lostIn(partition);
+    if (lost !== undefined && version <= lost.collected) lost.add(this.#parts.versions().suspectAround(partition, key));
+  }
+
+  /** Those that the division has read to their end. */
+  #dividedLeaves(partition: number): number[] {
+    const { digests, segments } = this.#parts.versions();
+    return Array.from({ length: digests.leavesPerPartition }, (_, leaf) => leaf)
+      .filter((leaf) => segments.of(partition, leaf)?.runsAbove(Infinity).length === 0);
   }
 
   #note(partition: number, suspects: readonly Suspect[] | undefined): void {
@@ -111,7 +129,7 @@ export class Damage {
   /** Reads a branch and says what it found. */
   check(partition: number, branch: number, rowsMax?: number): Finding {
     const finding = this.#parts.versions().check(partition, branch, rowsMax);
-    this.#judge(finding);
+    this.#judge(finding, finding.damaged.length > 0 ? finding.suspects : undefined);
     return finding;
   }
 
@@ -120,7 +138,7 @@ export class Damage {
     const { syncState } = this.#parts;
     let rows = 0;
     for (let count = 0; count < branchesPerTurnMax && rows < rowsPerTurnMax; count++) {
-      if (!this.#isOpen || syncState.damaged.size === 0) return;
+      if (!this.#isOpen || this.#isRemoving || syncState.damaged.size === 0) return;
       rows += this.#mendNext();
     }
   }
@@ -130,9 +148,8 @@ export class Damage {
     this.#isWithinBranch = false;
     this.#foundDamage = false;
     this.#isToRepeat = false;
-    const [partition, { digests, segments }] = [this.#partition, this.#parts.versions()];
-    const leaves = Array.from({ length: digests.leavesPerPartition }, (_, leaf) => leaf)
-      .filter((leaf) => segments.of(partition, leaf)?.runsAbove(Infinity).length === 0);
+    const partition = this.#partition;
+    const leaves = this.#dividedLeaves(partition);
     const partialMends = this.#partialMends.get(partition) ?? 0;
     const suspects = partialMends < partialMendsMax && leaves.length > 0 ? this.#suspects.get(partition) : undefined;
     this.#skipped = new Set(leaves);
@@ -143,7 +160,7 @@ export class Damage {
   }
 
   #repairNext(read: PeriodicRead): number {
-    const { versions, table } = this.#parts;
+    const { versions, table, syncState } = this.#parts;
     const partition = this.#partition;
     const step = read(() => repairSegments(versions(), partition, this.#toRepair, rowsPerTurnMax), inOrder);
     if (step === waiting) return rowsPerTurnMax;
@@ -155,7 +172,14 @@ export class Damage {
     }
     this.#toRepair = step.suspects;
     this.#foundDamage ||= step.damaged.length > 0 || !step.isTrue;
-    if (step.puts.length > 0) table.write(step.puts, () => this.#checkGone(partition, step));
+    syncState.lostIn(partition)?.add(step.range);
+    this.#judge(step, [step.range]);
+    if (step.puts.length === 0) return step.rows;
+    this.#isRemoving = step.damaged.length > 0;
+    table.write(step.puts, () => {
+      if (step.damaged.length > 0) this.#isRemoving = false;
+      this.#checkGone(partition, step);
+    });
     return step.rows;
   }
 
@@ -177,6 +201,7 @@ export class Damage {
     this.#foundDamage ||= damaged.length > 0 || !isTrue;
     if (this.#nextBranch === versions().digests.branchesPerPartition) {
       this.#mended.set(partition, (this.#mended.get(partition) ?? 0) + Number(this.#foundDamage && !this.#isPartial));
+      syncState.lostIn(partition)?.addAllLeavesExcept(this.#isPartial ? this.#skipped : new Set());
       if (this.#isToRepeat) this.#begin();
       else {
         this.#partition = -1;
@@ -199,12 +224,12 @@ export class Damage {
   }
 
   /** What has gone astray is looked at once more, in a later turn. */
-  #judge({ astray }: Pick<Finding, 'astray'>): void {
+  #judge({ astray }: Pick<Finding, 'astray'>, suspects?: readonly Suspect[]): void {
     for (const at of astray) {
       const partition = at.readUInt16BE(1);
       if (this.#astray.has(at.toString('hex'))) this.#stop('a stored row is not found by its key, or appears twice', partition);
       this.#astray.add(at.toString('hex'));
-      this.markOutOfSync(partition, 'a row of the data table had gone astray');
+      this.markOutOfSync(partition, 'a row of the data table had gone astray', suspects);
     }
   }
 

@@ -17,6 +17,7 @@ import type { InventoriedTable } from './inventory.ts';
 import { asNumber, type Survey } from './journal/survey.ts';
 import { labelPut, openPlacementPut, readFacts, type Facts, type StoreLabel } from './meta.ts';
 import { isForgotten, nextIdentity, openingPuts, surveyFor } from './identity/next-identity.ts';
+import { MissedSince } from './missed-since.ts';
 import { NoticeRows } from './notice-rows.ts';
 import { OwnIdentity } from './identity/own-identity.ts';
 import { bookkeepingValue, ownerBounds, suffixOfOwnerKey } from './rows.ts';
@@ -58,6 +59,7 @@ export interface Opened {
   readonly tableWriter: TableWriter;
   readonly pendingRows: TableWithPendingRows;
   readonly marks: BlockMarks;
+  readonly missedSince: MissedSince;
 }
 
 /** Throws StoreError if the table or the journal is damaged, or is not the expected one. */
@@ -142,6 +144,7 @@ export function openParts(
     tableWriter,
     pendingRows,
     marks,
+    missedSince: new MissedSince(table),
   };
 }
 

@@ -10,6 +10,7 @@
 import { invariant } from '../invariant.ts';
 import type { Put, Table } from '../runtime/runtime.ts';
 import { bookkeepingPut, bookkeepingValue, metaKey } from './rows.ts';
+import type { LostRanges } from './segments/lost-ranges.ts';
 import { replaceNode, StoreError } from './store-error.ts';
 
 /** What an operator is told; null when there is nothing to tell. */
@@ -55,6 +56,7 @@ export class SyncState {
   /** How many repairs have ended since the start, and by partition what that count was after its last one. */
   repairs = 0;
   readonly #repairedAt = new Map<number, number>();
+  readonly #lost = new Map<number, LostRanges>();
   /** Called for each partition that gets out of sync, also when it was already: what had been found out about it before does not count. */
   onOutOfSync: (partition: number) => void = () => {};
 
@@ -95,6 +97,7 @@ export class SyncState {
       if (!this.#neverInSync.has(partition)) this.#arriving.delete(partition);
       this.#recovered.delete(partition);
       this.#recoveredAtFreeze.delete(partition);
+      this.#lost.delete(partition);
       this.losses++;
       this.#why = why;
       this.#changed = true;
@@ -115,9 +118,15 @@ export class SyncState {
   }
 
   /** It is out of sync, and its rows are to be mended before others are asked. */
-  damage(partition: number, why: string): void {
+  damage(partition: number, why: string, lost = this.#lost.get(partition)): void {
     this.#damaged.add(partition);
     this.markOutOfSync([partition], why);
+    if (lost !== undefined) this.#lost.set(partition, lost);
+  }
+
+  /** Undefined unless damaged rows are the only reason for which the partition is out of sync. */
+  lostIn(partition: number): LostRanges | undefined {
+    return this.#lost.get(partition);
   }
 
   /** Those in which rows are to be mended, the first first. */
@@ -142,6 +151,7 @@ export class SyncState {
     if (this.#outOfSync[partition] !== 1) return;
     this.#outOfSync[partition] = 0;
     this.#neverInSync.delete(partition);
+    this.#lost.delete(partition);
     this.#recovered.add(partition);
     this.#count--;
     this.#changed = true;
@@ -154,6 +164,7 @@ export class SyncState {
     this.#recovered.clear();
     this.#recoveredAtFreeze.clear();
     this.#damaged.clear();
+    this.#lost.clear();
     this.#count = 0;
   }
 

@@ -82,6 +82,12 @@ it('the work on a large family follows the changes, and no turn reads much of it
     expect(await backUp('collected')).toMatchObject({ values: 0, deletions: 1 });
     await since.verify();
 
+    // The resync must not read the segments of these writes, although their history is kept.
+    const snapshot = await db.snapshot();
+    await db.transaction((tx) => {
+      for (let n = 2; n < size; n += 100) tx.set(keyOf(n), 'recent');
+    });
+    await sleep(2_000);
     const { disk: damaged } = cluster.world.host('n1');
     const isRow = ({ key }: { key: Buffer }) => key[0] === 0x64 && key.latin1Slice(5) === encodeKey(keyOf(9_000));
     cluster.spoil('n1', 'perhaps');
@@ -95,6 +101,7 @@ it('the work on a large family follows the changes, and no turn reads much of it
     expect(repair.result[0]).toMatchObject({ doubtful: null, digest: repair.result[1].digest });
     expect(repair.result[0]['store'].damagedRows).toBeGreaterThan(0);
     expect(repair.rows).toBeLessThan(size / 3);
+    await snapshot.close();
 
     let isBusy = true;
     const load = (async () => {

@@ -5,6 +5,9 @@ import { atMost, bool, bytes, check, flat, key, message, orNull, request, uint }
 export const levelOfRepairMessages = 6;
 /** The most ranges that one request may name. */
 export const rangesPerRequestMax = 256;
+/** The most single commits in a `skipped`, and in a `logWanted`. */
+export const skippedVersionsMax = 4_096;
+export const versionsPerRequestMax = 256;
 
 /** A range has the rows of a leaf behind the first key, up to and including the second. Nil is the leaf's start or end. */
 const range = [uint, uint, orNull(key), orNull(key)] as const;
@@ -18,10 +21,16 @@ const logPlace = [
 ] as const;
 
 export const repairMessages = {
-  /** A coordinator has left the receiver out of commits that are newer than `since`. */
-  skipped: message(295, ['since', uint]),
-  /** Requests a page of the change log. `partitions` has one bit for each, lowest bit first. */
-  logWanted: message(296, request, ['partitions', bitmap], ...logPlace, answerBytes),
+  /** A coordinator has left the receiver out of these commits. Unless `since` is nil, also out of some newer than that. */
+  skipped: message(295, ['versions', atMost(skippedVersionsMax, uint)], ['since', orNull(uint)]),
+  /**
+   * Requests a page of the change log. `partitions` has one bit for each, lowest bit first. Unless `versions` is empty,
+   * only their changes are wanted. They are in order, and newer than `since`.
+   */
+  logWanted: message(296, request, ['partitions', bitmap], ...logPlace, answerBytes, [
+    'versions',
+    atMost(versionsPerRequestMax, uint),
+  ]),
   /**
    * Flat: key, version. The place is that of the next page; its `since` equals `latest` at the end of the log. Changes
    * up to `floor` may have been discarded.

@@ -13,7 +13,7 @@ export interface CheckpointsEnvironment {
   readonly runtime: Runtime;
   readonly options: StoreOptions;
   readonly owner: JournalOwner;
-  readonly parts: Pick<CheckpointParts, 'versions' | 'past' | 'journal' | 'syncState' | 'write'>;
+  readonly parts: Pick<CheckpointParts, 'versions' | 'past' | 'journal' | 'syncState' | 'missedSince' | 'write'>;
   /** Of the store, for whoever gets hold of what is in the table. */
   readonly label: () => Rest['label'];
   /** No new work is taken in before this one ends. */

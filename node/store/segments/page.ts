@@ -90,11 +90,26 @@ export class Page {
     const page = new Page(count, value.toString('latin1', fencesAt), value.readUInt16LE(1 + offset.fenceEnd));
     const fields = page.#fields;
     value.copy(new Uint8Array(fields.buffer), 0, 1, fencesAt);
-    for (let i = 0, at = 0; i < count; i++, at += recordBytes) {
-      page.add(i, fields.getBigUint64(at + offset.tableA, true), fields.getBigUint64(at + offset.tableB, true), 0);
-      page.due += fields.getUint8(at + offset.isDue);
-    }
+    for (let i = 0; i < count; i++) page.due += fields.getUint8(i * recordBytes + offset.isDue);
+    page.#loadLane(offset.tableA);
+    page.#loadLane(offset.tableB);
     return page.#fenceEnd(count - 1) === page.#fences.length ? page : null;
+  }
+
+  /** Sets one lane of the sums to that of the table. A start does this for every segment, so it avoids BigInt. */
+  #loadLane(lane: number): void {
+    const fields = this.#fields;
+    let [lows, highs, to] = [0, 0, this.#sumAt(0) + lane];
+    for (let from = lane; from < this.count * recordBytes; from += recordBytes, to += 16) {
+      const low = fields.getUint32(from, true);
+      const high = fields.getUint32(from + 4, true);
+      fields.setUint32(to, low, true);
+      fields.setUint32(to + 4, high, true);
+      lows += low;
+      highs += high;
+    }
+    fields.setUint32(to, lows, true);
+    fields.setUint32(to + 4, highs + Math.floor(lows / 2 ** 32), true);
   }
 
   encode(): Buffer {

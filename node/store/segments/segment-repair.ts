@@ -4,25 +4,37 @@ import type { Put } from '../../runtime/runtime.ts';
 import { watchOrder, type RepairStep } from '../branch-reading.ts';
 import { fanout } from '../digests.ts';
 import { itemOf, slotOf } from '../hash.ts';
-import { bookkeepingPut, digestKey } from '../rows.ts';
+import { bookkeepingPut, dataFrom, digestKey, keyOfDataKey, soundRow } from '../rows.ts';
 import type { Versions } from '../versions.ts';
 import type { LeafSegments } from './divided-leaf.ts';
 import { workOf } from './division.ts';
 import { SegmentTally, type Suspect } from './segment-tally.ts';
 
-export interface SegmentRepair extends Pick<RepairStep, 'rows' | 'damaged' | 'isTrue' | 'puts' | 'recheck'> {
+export interface SegmentRepair extends Pick<RepairStep, 'rows' | 'damaged' | 'astray' | 'isTrue' | 'puts' | 'recheck'> {
+  /** What it has read. */
+  readonly range: Suspect;
   /** What is left to repair. */
   readonly suspects: Suspect[];
 }
 
 /** A segment is repaired in one turn. Only one that waits for its division can be this long. */
 const rowsMax = 8_192;
+/** A damaged key misleads only the searches for the keys of its page in the table. */
+const stepsBackMax = 8;
+
+interface Reading {
+  readonly start: Key | null;
+  readonly tally: SegmentTally;
+  readonly rows: number;
+  readonly damaged: Buffer[];
+  readonly astray: Buffer[];
+}
 
 /**
  * Removes the damaged rows around the first suspect, and makes the sums those of the rows that are left. It changes
  * nothing before it has read all, so a cold table may interrupt it.
  *
- * Returns null if the whole leaf must be read instead: a damaged key may have misled the search, or no fence came.
+ * Returns null if the whole leaf must be read instead: no search near the suspect can be trusted, or no fence came.
  */
 export function repairSegments(
   versions: Versions,
@@ -37,16 +49,13 @@ export function repairSegments(
   const endOf = ({ until }: Suspect): number => (until === null ? segments.count : segments.indexOf(until) + 1);
   const inLeaf = suspects.filter((each) => each.leaf === leaf).sort((a, b) => firstOf(a) - firstOf(b));
   const first = firstOf(inLeaf[0] as Suspect);
-  const start = segments.fence(first);
   const end = inLeaf.reduce((until, each) => (firstOf(each) <= until ? Math.max(until, endOf(each)) : until), first);
-  const read = readSegments(
-    versions,
-    { partition, leaf, segments },
-    start,
-    (index, work) => index >= end || work >= workMax,
-  );
-  if (read === null) return null;
-  const { tally, rows, damaged } = read;
+  const isEnough = (index: number, work: number): boolean => index > first && (index >= end || work >= workMax);
+  let read: ReturnType<typeof readSegments> = 'misled';
+  for (let from = first; read === 'misled' && from >= Math.max(0, first - stepsBackMax); from--)
+    read = readSegments(versions, { partition, leaf, segments }, from, isEnough);
+  if (typeof read === 'string') return null;
+  const { start, tally, rows, damaged, astray } = read;
   for (const mismatch of tally.mismatches) versions.segments.correct(partition, leaf, mismatch);
   const lastKey = segments.fence(tally.index);
   const branch = Math.floor(leaf / fanout);
@@ -58,7 +67,9 @@ export function repairSegments(
     .map((each) => (firstOf(each) < tally.index ? { ...each, after: lastKey } : each));
   return {
     rows,
+    range: { leaf, after: start, until: lastKey },
     damaged,
+    astray,
     isTrue,
     puts,
     suspects: [...left, ...suspects.filter((each) => each.leaf !== leaf)],
@@ -77,24 +88,44 @@ export function repairSegments(
 function readSegments(
   versions: Versions,
   { partition, leaf, segments }: { partition: number; leaf: number; segments: LeafSegments },
-  start: Key | null,
+  from: number,
   isEnough: (index: number, work: number) => boolean,
-): { tally: SegmentTally; rows: number; damaged: Buffer[] } | null {
+): Reading | 'misled' | 'too long' {
+  const start = segments.fence(from);
   const tally = new SegmentTally(segments, start);
   const [damaged, astray]: [Buffer[], Buffer[]] = [[], []];
+  const [leafStart, leafEnd] = versions.digests.slotsOf(leaf).map((slot) => dataFrom(partition, slot)) as [
+    Buffer,
+    Buffer,
+  ];
   let [rows, work, isMisled, hasEnded] = [0, 0, false, true];
   const hooks = {
     damaged: (at: Buffer) => damaged.push(at),
     met: watchOrder(versions, astray),
-    onMisled: () => (isMisled = true),
+    // Only the search for the start can be misled. From there on, the scan meets every row.
+    onMisled: (at: Buffer): void => {
+      if (rows === 0) isMisled = true;
+      else if (at.compare(leafStart) >= 0 && at.compare(leafEnd) < 0) {
+        astray.push(at);
+        if (isRemovable(versions, at)) damaged.push(at);
+      }
+    },
   };
   for (const [key, row] of versions.uncheckedRows(partition, leaf, start, hooks)) {
+    if (isMisled) break;
     work += workOf(row);
     const isAtFence = tally.add(key, slotOf(key), row.tombstone, itemOf(key, row.version, row.checksum, row.tombstone));
     hasEnded = ++rows < rowsMax && !(isAtFence && isEnough(tally.index, work));
     if (!hasEnded) break;
   }
   versions.cold.pages.endIfSkipped();
+  if (isMisled) return 'misled';
   if (hasEnded) tally.end();
-  return isMisled || astray.length > 0 || rows >= rowsMax ? null : { tally, rows, damaged };
+  return rows >= rowsMax ? 'too long' : { start, tally, rows, damaged, astray };
+}
+
+/** A damaged key may equal that of an intact row, which a removal would hit instead. */
+function isRemovable({ table, overlay }: Versions, at: Buffer): boolean {
+  const [key, stored] = [keyOfDataKey(at), table.get(at)];
+  return stored !== undefined && soundRow(key, stored) === undefined && overlay.get(key) === undefined;
 }

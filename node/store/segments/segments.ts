@@ -12,7 +12,7 @@ import type { Put, Table } from '../../runtime/runtime.ts';
 import { waiting, type ColdReads } from '../cold-reads.ts';
 import type { Digests } from '../digests.ts';
 import { checksumOf } from '../hash.ts';
-import type { Overlay } from '../overlay.ts';
+import type { Overlay, OverlayEntry } from '../overlay.ts';
 import { dataKeyText } from '../rows.ts';
 import type { SegmentSizes } from '../types.ts';
 import type { Run } from './block-runs.ts';
@@ -147,7 +147,8 @@ export class Segments {
   }
 
   /** Call after each change of a leaf's digest. `rows` is 1 for a new key, -1 for a removed one, and otherwise 0. */
-  changed(partition: number, slot: number, key: Key, a: bigint, b: bigint, version: Version, rows: number): void {
+  changed(entry: OverlayEntry, wasA: bigint, wasB: bigint, rows: number): void {
+    const { partition, slot, key, version } = entry;
     const leaf = this.#options.digests.leafOf(slot);
     const number = this.#number(partition, leaf);
     const divided = this.#leaves.get(number);
@@ -155,7 +156,7 @@ export class Segments {
     const place = dataKeyText(partition, slot, key);
     const page = divided.pageAt(place);
     const index = page.indexOf(place);
-    page.add(index, a, b, version);
+    page.add(index, entry.itemA - wasA, entry.itemB - wasB, version);
     if (rows > 0 && this.isFence(key)) {
       page.markDue(index);
       if (!this.#due.has(divided)) this.#due.set(divided, 0);
@@ -167,14 +168,15 @@ export class Segments {
   }
 
   /** Call with each change of a leaf's digest in the table, and end that batch with `putsInto`. */
-  changedInTable(partition: number, slot: number, key: Key, a: bigint, b: bigint, excluded: Excluded): void {
+  changedInTable(entry: OverlayEntry): void {
+    const { partition, slot, key } = entry;
     const divided = this.#leaves.get(this.#number(partition, this.#options.digests.leafOf(slot)));
     if (divided === undefined) return;
     const place = dataKeyText(partition, slot, key);
     const page = divided.pageAt(place);
     const index = page.indexOf(place);
-    page.addInTable(index, a, b);
-    page.addExcluded(index, excluded);
+    page.addInTable(index, entry.itemA - entry.baseA, entry.itemB - entry.baseB);
+    page.addExcluded(index, excludedBy(entry));
     this.#stored.changed(page);
   }
 
@@ -213,7 +215,7 @@ export class Segments {
 
   /** Adds the changed pages to a batch that is queued in this turn. The digests must include all rows of the batch. */
   putsInto(batch: Put[]): Put[] {
-    this.#adoptLarge();
+    if (this.#large.size > 0) this.#adoptLarge();
     this.#stored.putsInto(batch);
     return batch;
   }

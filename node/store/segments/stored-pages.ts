@@ -1,12 +1,27 @@
 /** The table rows of segments: reads them at the start, and collects the changed ones for the next batch. */
 import type { Put, Table } from '../../runtime/runtime.ts';
 import type { Digests } from '../digests.ts';
-import { bookkeepingPut, placeOfSegmentKey, segmentBounds, segmentKey, soundValue } from '../rows.ts';
+import { bookkeepingPut, dataKeyText, placeOfSegmentKey, segmentBounds, segmentKey, soundValue } from '../rows.ts';
 import type { PageListener } from './divided-leaf.ts';
-import { Page } from './page.ts';
+import { Page, type Sum } from './page.ts';
 
 /** Its value is the number of leaves that have been looked at since the feature level was reached. */
 const surveyKey = segmentBounds[0];
+
+/** The total of the segments in a leaf's slots. Null if it has none, or a page is damaged. */
+export function storedSum(table: Table, partition: number, [first, end]: readonly [number, number]): Sum | null {
+  const from = Buffer.from(segmentKey(dataKeyText(partition, first, '')), 'latin1');
+  if (table.get(from) === undefined) return null;
+  let [a, b] = [0n, 0n];
+  for (const { key, value: row } of table.range(from, segmentBounds[1])) {
+    const value = soundValue(key, row);
+    const page = value && Page.decode(value);
+    if (page === null) return null;
+    if (key.readUInt16BE(1) !== partition || key.readUInt16BE(3) >= end) break;
+    [a, b] = [a + page.total.a, b + page.total.b];
+  }
+  return { a, b };
+}
 
 export class StoredPages implements PageListener {
   surveyed = 0;

@@ -1,6 +1,7 @@
 /** A node that knows since when it has missed commits fetches those first. That saves time, and proves nothing. */
 import { describe, expect, it } from 'vitest';
 import { Tag } from '../../../client/wire/messages/messages.ts';
+import { MissedSince } from '../../../node/store/missed-since.ts';
 import { simulate } from '../../../node/testing/index.ts';
 import { viewOf } from '../commit/topologies.ts';
 import { Pair } from './pair.ts';
@@ -64,9 +65,63 @@ describe('a catch-up from the change log', () => {
     const pair = afterOutage(100);
     pair.heal();
     pair.b.write('k400', 5_000, commit);
-    pair.a.exchange.onSkipped(1_999);
+    pair.a.exchange.onSkipped({ versions: [2_000, 2_001], since: 2_001 });
     pair.heal();
     expect(loggedKeys(pair)).toHaveLength(101);
+  });
+
+  it.each([
+    ['far apart', 700, Infinity],
+    ['more than fit into a request', 7, Infinity],
+    ['followed by an outage', 700, 4_950],
+  ])('reads only the skipped commits if they are %s', (_, every, since) => {
+    const pair = afterOutage(0);
+    pair.run(500);
+    const versions = [];
+    for (let version = 2_000; version < 5_000; version++) {
+      const isSkipped = version % every === 0 || version > since;
+      if (isSkipped) versions.push(version);
+      for (const side of isSkipped ? [pair.b] : [pair.a, pair.b]) side.write(`new${version}`, version, commit);
+    }
+    pair.a.exchange.onSkipped({ versions: versions.filter((version) => version <= since).reverse(), since });
+    pair.heal();
+    expect(loggedKeys(pair)).toEqual(versions.map((version) => `new${version}`));
+    expect(pair.saidWith(Tag.listRanges)).toEqual([]);
+  });
+
+  it('reads a skipped commit that is larger than a page', () => {
+    const pair = afterOutage(0);
+    pair.run(500);
+    for (let n = 0; n < 2_500; n++) pair.b.write(`new${n}`, n < 2_400 ? 2_000 : 3_000, commit);
+    pair.a.exchange.onSkipped({ versions: [1_500, 2_000, 3_000, 4_000], since: Infinity });
+    pair.heal();
+    expect(loggedKeys(pair)).toHaveLength(2_500);
+  });
+
+  it('is remembered across a crash until its rows are durable', () => {
+    const pair = afterOutage(100);
+    const { store, runtime } = pair.a.replica;
+    const stored = () => new MissedSince(store.versions.table).version;
+    pair.pass(5);
+    store.flush();
+    runtime.settle();
+    expect(stored()).toBe(999);
+    pair.a.write('later', 9_000, commit);
+    pair.b.write('later', 9_000, commit);
+    pair.a.missedSince = 9_000;
+    pair.a.begin().peerUp('n2');
+    pair.run(500);
+    expect([pair.areEqual, pair.saidWith(Tag.listRanges), stored()]).toEqual([true, [], 999]);
+    pair.checkpoint();
+    expect(stored()).toBe(Infinity);
+  });
+
+  it('gets every answer from a peer whose feature level has not risen yet', () => {
+    const pair = afterOutage(10, undefined, 5);
+    pair.b.pacer.spent(1e7);
+    for (const request of [1, 2, 3]) pair.b.receive('n1', [Tag.pull, request, ['k1'], 1_000]);
+    pair.pass(200);
+    expect(pair.take(pair.b).map(([, request]) => request)).toEqual([1, 2, 3]);
   });
 
   it('keeps peers from comparing meanwhile, unless the store is full', () => {

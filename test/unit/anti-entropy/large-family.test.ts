@@ -97,6 +97,14 @@ describe('an exchange in a divided leaf', () => {
     expect([...pair.a.replica.store.syncState.damaged]).toEqual([partitionOf(pair.a)]);
   });
 
+  it('lists nothing of a partition that it is still repairing', () => {
+    const pair = withFamily({ isMissed: (n) => n === 7 });
+    pair.a.replica.store.markOutOfSync(partitionOf(pair.a), 'a test');
+    pair.a.exchange.peerUp('n2');
+    pair.run(500);
+    expect([pair.saidWith(Tag.differ).length > 0, pair.saidWith(Tag.listRanges)]).toEqual([true, []]);
+  });
+
   it('does not answer for bounds that lie outside the leaf', () => {
     const pair = withFamily();
     const { partition, leaf } = wholeLeaf(pair.a);

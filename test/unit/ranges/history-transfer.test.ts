@@ -2,7 +2,8 @@ import { expect, it } from 'vitest';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import type { Recall } from '../../../client/wire/messages/range-messages.ts';
 import { HistoryTransfer, type HistoryTransferOptions } from '../../../node/ranges/history-transfer.ts';
-import { openStore, partitionOf } from '../store/helpers.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
+import { openStore, partitionOf, toValue } from '../store/helpers.ts';
 
 /** An empty replica that requests the history of partition 0 from a and b. */
 function newReplica(view = {}) {
@@ -16,7 +17,7 @@ function newReplica(view = {}) {
     store,
     pageRowsMax: 100,
     nowMs: () => 0,
-    topology: { partitionOf, groupOf: () => ({ members: ['a', 'b', 'c'] }), full: null, ...view },
+    topology: { partitionOf, groupOf: () => ({ members: ['a', 'b', 'c'] }), full: null, movesOf: () => [], ...view },
     pacer: { hasForegroundWork: false, whenFree: () => false, work: (keep: unknown) => paced.push(keep) },
     outbox: { send: (peer: string, [, request]: Recall) => asked.push({ peer, request }) },
   } as unknown as HistoryTransferOptions);
@@ -66,4 +67,43 @@ it('does not serve timestamps for which its sync source has no history', () => {
   const floorBefore = store.past.history.readableFrom(0);
   for (let i = 0; i < 10; i++) answer(500);
   expect([floorBefore, store.past.history.readableFrom(0)]).toEqual([0, 500]);
+});
+
+it.each([
+  ['only for the damaged segments', [], false],
+  ['for all recent keys during a move', [{ isSettled: false }], true],
+])('asks after damage %s', (_what, moves, isWhole) => {
+  const segmentSizes = { rowsPerFence: 4, largeLeafRows: 8, rowsPerStep: 500 };
+  const { store, runtime } = openStore(undefined, { digestDepth: 1, segmentSizes });
+  const keys = Array.from({ length: 200 }, (_, n) => encodeKey([['log'], n]));
+  const partition = partitionOf(keys[0]);
+  store.format.raise(6, () => {});
+  runtime.settle();
+  for (const key of keys) store.install(partition, key, 5, toValue('row'));
+  while (store.versions.segments.hasWork) store.flush();
+  const damaged = [keys[150], keys[30]];
+  store.markOutOfSync(
+    partition,
+    'of a test',
+    damaged.map((key) => store.versions.suspectAround(partition, key)),
+  );
+  while (store.syncState.damaged.size > 0) store.flush();
+  const questions: Recall[] = [];
+  const transfer = new HistoryTransfer({
+    store,
+    pageRowsMax: 2,
+    topology: { partitionOf, groupOf: () => ({ members: [] }), full: null, movesOf: () => moves },
+    outbox: { send: (_peer: string, question: Recall) => questions.push(structuredClone(question)) },
+  } as unknown as HistoryTransferOptions);
+  transfer.take(
+    'a',
+    partition,
+    () => true,
+    () => {},
+  );
+  for (const [, request, , , named] of questions)
+    transfer.onRecalled('a', [Tag.recalled, request, [0], [], named.length / 2]);
+  const asked = questions.flatMap(([, , , , named]) => named.filter((_, i) => i % 2 === 0));
+  expect(asked).toEqual(expect.arrayContaining(isWhole ? keys : damaged));
+  expect(asked.length).toBeLessThanOrEqual(isWhole ? 200 : 40);
 });

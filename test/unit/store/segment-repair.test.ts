@@ -9,7 +9,7 @@ import { Tag } from '../../../client/wire/messages/messages.ts';
 import { changedRanges, readRanges, readRows } from '../../../node/backup/leaf-reads.ts';
 import { LoadRequests } from '../../../node/backup/load-requests.ts';
 import { slotOf } from '../../../node/store/hash.ts';
-import { dataKeyText } from '../../../node/store/rows.ts';
+import { dataKeyText, digestKey } from '../../../node/store/rows.ts';
 import type { Store } from '../../../node/store/store.ts';
 import type { Versions } from '../../../node/store/versions.ts';
 import { segmentFaults } from '../../../node/testing/segment-check.ts';
@@ -145,12 +145,86 @@ describe('damage in a divided leaf', () => {
     expectConsistent(opened);
   });
 
-  it('is sought in all rows if it may have misled the search', () => {
+  it('is sought before the suspect too if it may have misled the search', () => {
     const opened = filled();
-    for (const i of [fence, fence + 1, 1_400]) opened.runtime.store.table.set(placeOf(i), Buffer.from('rotten'));
+    for (const i of [fence, fence + 1]) opened.runtime.store.table.set(placeOf(i), Buffer.from('rotten'));
     opened.store.entry(keyOf(fence + 1));
-    settle(opened);
+    expect(rowsReadBy(opened.store, () => settle(opened))).toBeLessThan(size / 5);
     expectConsistent(opened);
+  });
+
+  /** As in LMDB, the row stays where it is. A lookup of the damaged key finds it only by luck. */
+  function withDamagedKey(i: number, readAs: number, isFound: boolean): Opened {
+    const opened = filled();
+    const [{ table }, rows] = [opened.store.versions as Versions, opened.runtime.store.table];
+    const [range, [right, wrong]] = [table.range.bind(table), [i, readAs].map(placeOf)];
+    if (isFound) rows.set(wrong, rows.get(right)!);
+    table.range = function* (...bounds: unknown[]) {
+      for (const row of range(...bounds)) {
+        const place = row.key.latin1Slice();
+        if (place !== right && place !== wrong) yield row;
+        if (place === right && rows.has(wrong) === isFound) yield { ...row, key: Buffer.from(wrong, 'latin1') };
+      }
+    };
+    return opened;
+  }
+
+  it.each([-5, 9_000])('is repaired within a few segments if a key reads as %i', (readAs) => {
+    const opened = withDamagedKey(700, readAs, true);
+    const { store, runtime } = opened;
+    const rows = rowsReadBy(store, () => {
+      Array.from(store.versions.absence.familyRows(keyOf(0), keyOf(695), keyOf(705), false));
+      settle(opened);
+    });
+    expect(rows).toBeLessThan(size / 2);
+    runtime.store.table.delete(placeOf(700));
+    expectConsistent(opened);
+  });
+
+  it.each([-5, 9_000])('stops the node soon if a key reads as %i and cannot be removed', (readAs) => {
+    const opened = withDamagedKey(700, readAs, false);
+    Array.from(opened.store.versions.absence.familyRows(keyOf(0), keyOf(695), keyOf(705), false));
+    expect(rowsReadBy(opened.store, () => expect(() => settle(opened)).toThrow(/row/))).toBeLessThan(size / 2);
+  });
+
+  it('does not make a reader jump ahead to a recent write', () => {
+    const { store } = withDamagedKey(700, 9_000, false);
+    store.install(partition, keyOf(1_400), 6, null);
+    const [[first], [second]] = store.rows(partition, leaf, keyOf(698));
+    expect([first, second]).toEqual([keyOf(699), keyOf(701)]);
+  });
+
+  it('is remembered by range until the partition is out of sync for another reason', () => {
+    const opened = filled();
+    const { store, runtime } = opened;
+    const isLost = (i: number) =>
+      store.syncState
+        .lostIn(partition)
+        ?.behind(leaf, null)
+        ?.some(({ after, until }) => (after ?? '') < keyOf(i) && (until === null || keyOf(i) <= until));
+    store.versions.collect(partition, 4);
+    for (const i of [900, 300]) {
+      runtime.store.table.set(placeOf(i), Buffer.from('rotten'));
+      store.entry(keyOf(i));
+      settle(opened);
+    }
+    store.install(partition, keyOf(-1), 3, toValue('deleted long ago'));
+    store.install(partition, keyOf(600), 9, toValue('new'));
+    expect([-1, 300, 600, 900].map(isLost)).toEqual([true, true, false, true]);
+    store.syncState.markOutOfSync([partition], 'of a test');
+    store.markOutOfSync(partition, 'of a test', []);
+    expect(isLost(600)).toBeUndefined();
+  });
+
+  it('is still found after a damaged digest, which is rebuilt from the segments', () => {
+    const first = filled();
+    const [root, disk] = [first.store.root(partition), closeStore(first)];
+    disk.table.set(digestKey(partition, 0).latin1Slice(), Buffer.from('rotten'));
+    disk.table.delete(placeOf(700));
+    const { store } = open(disk);
+    expect(store.root(partition)).toEqual(root);
+    scrub(store);
+    expect(store.syncState.isInSync(partition)).toBe(false);
   });
 
   it('does not stop the node when many rows are found one after another', () => {

@@ -79,8 +79,19 @@ export const largeLeafBugs: readonly PlantedBug[] = [
   inUnitTest(
     'repair-trusts-misled-search',
     'A repair takes the rows that a search beside a damaged row has returned.',
-    { module: repair, find: '() => ($isMisled = true)', replace: '() => {}' },
+    { module: repair, find: '$isMisled = true;', replace: 'return;' },
   ),
+  inUnitTest('repair-forgets-lost-range', 'The history transfer after a repair leaves out the repaired segments.', {
+    module: 'node/store/damage.ts',
+    find: '$lost?.add($step.range);',
+    replace: '',
+  }),
+  inUnitTest('lost-ranges-outlive-other-loss', 'A partition that may have lost anything gets only some history.', {
+    module: 'node/store/sync-state.ts',
+    in: 'markOutOfSync',
+    find: 'this.#lost.delete($partition);',
+    replace: '',
+  }),
   inUnitTest('repair-forgets-unplaced-damage', 'After a restart, a repair reads no segment of a damaged partition.', {
     module: 'node/store/damage.ts',
     find: '$suspects?.filter($isSkipped) ?? $all',
