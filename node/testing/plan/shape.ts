@@ -98,12 +98,16 @@ function drawTiming(random: Random): Partial<Timing> {
  * so few bytes for healing that who has forgotten something stays so for a while, is asked meanwhile, and is not alone in that.
  */
 function drawHealing(random: Random): Pick<ClusterShape, 'healing' | 'sizes'> {
+  const sizes = drawSizes(random);
+  return { ...(random.chance(0.5) && { sizes }), ...(random.chance(0.3) && { healing: { bytesPerSecondMax: random.pick([32, 64]) * KiB } }) };
+}
+
+export function drawSizes(random: Random): Sizes {
   const few = [1, 2, 5] as const;
-  const sizes = { digestDepth: random.pick([1, 1, 2]), leavesPerQuestion: random.pick([...few, 256]),
+  return { digestDepth: random.pick([1, 1, 2]), leavesPerQuestion: random.pick([...few, 256]),
     rowsPerQuestion: random.pick([...few, 512]), rowsPerAnswer: random.pick([...few, 512]), keysPerQuestion: random.pick([...few, 256]),
     partsPerBatch: random.pick([2, 5, 64]), unindexedBytesMax: random.fork('index').pick([1, 200, 64 * KiB]),
     segments: drawSegments(random.fork('segments')) };
-  return { ...(random.chance(0.5) && { sizes }), ...(random.chance(0.3) && { healing: { bytesPerSecondMax: random.pick([32, 64]) * KiB } }) };
 }
 
 /** Leaves of a few keys are divided, some at every key. A step of the division may end before it finds a fence. */

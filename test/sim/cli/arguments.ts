@@ -86,7 +86,8 @@ export function readArguments(words: readonly string[]): Arguments | null {
   if (Object.hasOwn({ ...rangeWorkloads, ...layerWorkloads }, workload ?? '') && (releases ?? 'present') !== 'present') {
     throw new UsageError(`the first release can't run the workload ${workload}; take --release present`);
   }
-  if (workload === 'order-entry' && releases === 'both') throw new UsageError('order-entry needs --release present or previous');
+  const needsRecent = workload === 'order-entry' || workload === 'families';
+  if (needsRecent && releases === 'both') throw new UsageError(`${workload} needs --release present or previous`);
   const nodes = values.nodes === undefined ? undefined : nodeCountOf(values.nodes);
   const heals = values.heals || undefined;
   if (heals && (releases ?? 'present') !== 'present') throw new UsageError('--heals needs --release present');

@@ -25,6 +25,7 @@ import { withEncryption } from './encryption.ts';
 import { drawUnequalDistances, endorsedScale, withEndorsements } from './endorsed.ts';
 import { drawKnobs, type KnobValues } from './knobs.ts';
 import { drawSmallCluster, orderEntryChance, previousReleaseChance, tickIntervalMs, withFewCalls } from './order-entry.ts';
+import { drawRepairFaults, levelFiveChance, withSpreadCalls, withTinySegments } from './families.ts';
 import { drawHistory, drawReaders, type ReaderPlan } from './past.ts';
 import { absenceFaults, durationWithHealingMs, selfHealingChance, withSelfHealing } from './self-healing.ts';
 import { drawMixture, drawReleases, hasFirstRelease, type Mixture } from '../../../node/testing/plan/releases.ts';
@@ -100,6 +101,7 @@ export function drawPlan(given: PlanOptions): Plan {
     // Encryption and the audit log cost time, and do not affect commits.
     return drawPlan({ ...given, protocols: ['dtp'], encrypted: given.encrypted ?? false, audit: given.audit ?? false });
   }
+  if (given.workload === 'families' && given.audit === undefined) return drawPlan({ ...given, audit: false });
   const isOpen = given.workload === 'order-entry' && (given.nodes ?? given.heals ?? given.faults) === undefined;
   const nodes = isOpen ? drawSmallCluster(new Random(String(given.seed)).fork('small cluster')) : undefined;
   if (nodes !== undefined) return drawPlan({ ...given, nodes });
@@ -116,6 +118,7 @@ function drawUnaudited(options: PlanOptions): Plan {
   if (isOfLoads) return drawPlan({ ...options, workload: 'loads' });
   const isOfOrders = isOrdinary && options.endorsed !== true && new Random(String(options.seed)).fork('orders').chance(orderEntryChance);
   if (isOfOrders || options.workload === 'order-entry') return drawForOrders(options);
+  if (options.workload === 'families') return drawForFamilies(options);
   const needsRanges = Object.hasOwn({ ...rangeWorkloads, ...layerWorkloads }, options.workload ?? '');
   const plan = drawForKeys(needsRanges ? { ...options, releases: 'present' } : options);
   const { seed, shape, durationMs: lengthMs } = plan;
@@ -129,6 +132,21 @@ function drawUnaudited(options: PlanOptions): Plan {
     return { ...plan, shape: { ...shape, history }, passerByPauseMs: null, crowds: [], injections };
   }
   return { ...plan, workload, shape: { ...shape, history }, readers: drawReaders(random.fork('readers'), lengthMs) };
+}
+
+function drawForFamilies(options: PlanOptions): Plan {
+  const random = new Random(String(options.seed)).fork('families');
+  const classes = options.faults ?? drawRepairFaults(random.fork('faults'));
+  const heals = classes.some((name) => absenceFaults.includes(name));
+  const mayMix = !heals && !classes.includes(access.name);
+  const releases = options.releases ?? (mayMix && random.chance(levelFiveChance) ? 'previous' : 'present');
+  const nodes = options.nodes ?? (heals || random.chance(0.1) ? 4 : 3);
+  // The settings of endorsed runs make it small and short.
+  const plan = drawForKeys({ ...options, faults: classes, releases, heals, nodes, endorsed: true });
+  const history = drawHistory(random.fork('history'), plan.conditions, plan.workload);
+  const shape = { ...withTinySegments(random, plan.shape), history };
+  const readers = drawReaders(random.fork('readers'), 3 * plan.durationMs);
+  return { ...plan, shape, clients: withSpreadCalls(plan.clients, plan.durationMs), passerByPauseMs: null, crowds: [], readers };
 }
 
 function drawForOrders(options: PlanOptions): Plan {

@@ -2,6 +2,7 @@ import { append } from './append.ts';
 import { bank } from './bank.ts';
 import { counter } from './counter.ts';
 import { expiry } from './expiry.ts';
+import { families } from './families.ts';
 import { jobEdits, jobLimits } from './job-controls.ts';
 import { loads } from './loads.ts';
 import { ledger } from './ledger.ts';
@@ -29,5 +30,6 @@ export const workloads: Readonly<Record<string, MakeWorkload>> = {
   ...keyWorkloads,
   ...rangeWorkloads,
   ...layerWorkloads,
+  families,
   'order-entry': orderEntry,
 };
