@@ -162,6 +162,7 @@ export class AuditLog {
   }
 
   tick(): void {
+    if (this.#options.settings === undefined && this.#chains.admin.lastNumber === 0 && !this.heads.hasSenders) return;
     const { holding, recorder } = this.#sessions;
     for (const session of holding.sessions) session.release();
     recorder.tick();

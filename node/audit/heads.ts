@@ -51,6 +51,11 @@ export class Heads {
     this.#options = options;
   }
 
+  /** Whether any other node has sent its heads. */
+  get hasSenders(): boolean {
+    return this.#senders.size > 0;
+  }
+
   tick(): void {
     this.announce();
     for (const [node, sender] of this.#senders) this.#record(node, sender, 1);

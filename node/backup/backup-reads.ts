@@ -123,6 +123,7 @@ export class BackupReads {
   }
 
   tick(): void {
+    if (this.#rounds.size === 0) return;
     for (const round of [...this.#rounds.values()]) {
       if (this.#options.nowMs() < round.deadlineAtMs) this.#advance(round);
       else this.#fail(round, ['deadline-exceeded', 'no majority of replicas answered in time']);

@@ -92,6 +92,7 @@ export class BlockAnswers {
   }
 
   tick(): void {
+    if (this.#questions.size === 0) return;
     for (const question of [...this.#questions]) {
       if (question.waitsFor === null || this.#options.nowMs() < question.untilMs) continue;
       const why = `a key is locked by transaction ${formatTxnId(question.waitsFor)}, which is undecided (dtp status)`;

@@ -93,6 +93,7 @@ export class WriteFence {
     const nowMs = this.#options.machineClock.monotonicMs();
     const runningMs = Math.min(tickMsMax, nowMs - this.#tickedAtMs);
     this.#tickedAtMs = nowMs;
+    if (this.#deadlines.size + this.#held.length === 0) return;
     for (const [name, deadline] of this.#deadlines) {
       if (deadline.client.open || !this.#hasPassed(deadline)) continue;
       if ((deadline.unheardMs += runningMs) > unheardMsMax) this.#deadlines.delete(name);

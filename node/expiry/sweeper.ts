@@ -105,6 +105,7 @@ export class Sweeper {
   tick(): void {
     const { store, pacer, nowMs } = this.#options;
     if (pacer.hasForegroundWork) this.#calledAtMs = nowMs();
+    if (store.past.due.isUnused) return;
     if (store.past.isKept) for (const pass of [this.#prompt, this.#late]) this.#step(pass);
   }
 

@@ -110,6 +110,7 @@ export class HistoryTransfer {
   }
 
   tick(): void {
+    if (this.#sources.size === 0) return;
     for (const [peer, source] of this.#sources) this.#goOn(peer, source);
   }
 

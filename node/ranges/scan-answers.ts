@@ -189,6 +189,7 @@ export class ScanAnswers {
   }
 
   tick(): void {
+    if (this.#questions.size === 0) return;
     for (const question of [...this.#questions]) {
       const { request, waitsFor, untilMs } = question;
       if (waitsFor === null || this.#options.nowMs() < untilMs) continue;

@@ -191,6 +191,7 @@ export class Scans {
   }
 
   tick(): void {
+    if (this.#rounds.size === 0) return;
     const { nowMs, hedgeMs } = this.#options;
     for (const round of [...this.#rounds.values()]) {
       const why = round.rejection === tooFew ? 'no majority of replicas answered in time' : round.rejection[1];

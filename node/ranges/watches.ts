@@ -158,9 +158,10 @@ export class Watches {
 
   tick(): void {
     const now = this.#options.nowMs();
-    for (const [request, { untilMs }] of [...this.#listening]) if (now >= untilMs) this.#put(request, null);
+    if (this.#listening.size > 0) for (const [request, { untilMs }] of [...this.#listening]) if (now >= untilMs) this.#put(request, null);
     if (now - this.#checked.atMs >= rest.checkIntervalMs) this.#checkResting(now);
-    for (const [question, sinceMs] of [...this.#scanning])
+    if (this.#scanning.size + this.#due.size === 0) return;
+    for (const [question, sinceMs] of this.#scanning)
       if (now - sinceMs >= waitMsMax) this.#scanning.delete(question);
     this.#startDue();
   }

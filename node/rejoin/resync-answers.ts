@@ -104,6 +104,7 @@ export class ResyncAnswers {
   }
 
   tick(): void {
+    if (this.#incoming.size === 0) return;
     const { store: { syncState }, outbox, clock } = this.#options;
     const mayTellHorizon = this.#isNewestIncarnation;
     for (const [peer, incoming] of this.#incoming) {

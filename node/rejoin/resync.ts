@@ -150,6 +150,7 @@ export class Resync {
   }
 
   tick(): void {
+    if (!this.#askAgain && this.#outgoing.size === 0) return;
     const { topology, outbox } = this.#options;
     if (this.#askAgain) {
       this.#askAgain = false;

@@ -153,6 +153,7 @@ export class HoldIndex {
   /** A repair can end a hold too. A hold can last for days, so waiters that have given up must not pile up. */
   tick(): void {
     this.wake();
+    if (this.#waiters.size === 0) return;
     for (const [row, waiters] of this.#waiters) {
       const firstLive = waiters.findIndex(({ isOver }) => !isOver());
       if (firstLive < 0) this.#waiters.delete(row);

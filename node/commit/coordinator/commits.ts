@@ -300,21 +300,25 @@ export class Commits {
 
   tick(): void {
     const now = this.#options.nowMs();
-    const obstacles = [this.#validation.writeObstacle ?? []].flat();
-    this.#turnAwayMoved();
+    if (this.#pending.size > 0) this.#turnAwayMoved();
     this.#holds.tick();
-    for (const commit of [...this.#pending]) {
-      // Admission refuses the commits in its queue.
-      if (now < commit.deadlineAtMs || commit.answered || commit.waitsFor === 'admission') continue;
-      const { state, request } = commit;
-      const unknown = state === 'running' ? 'no decision' : state === 'applying' ? 'no majority has applied it' : null;
-      if (unknown === null) this.#answers.timedOut(commit);
-      else this.#answers.tell(commit, [Tag.failed, request, 'outcome-unknown', [`${unknown} before the deadline`, ...obstacles].join(': ')]);
-    }
+    if (this.#pending.size > 0) this.#expire(now);
     for (const commit of this.#reservations.tick()) this.#leave(commit);
     const outOfNumbers = [...this.#numbers.revokeLagging(), ...this.#numbers.aged(now, this.#options.outcomeRetentionMs)];
     for (const client of outOfNumbers) this.clientOpened(client, this.#options.admission.intakeShareOf(client.account));
     for (const client of this.#numbers.holders) this.#replenishNumbers(client);
+  }
+
+  #expire(now: number): void {
+    for (const commit of [...this.#pending]) {
+      // Admission refuses the commits in its queue.
+      if (now < commit.deadlineAtMs || commit.answered || commit.waitsFor === 'admission') continue;
+      const { state, request } = commit;
+      const obstacles = [this.#validation.writeObstacle ?? []].flat();
+      const unknown = state === 'running' ? 'no decision' : state === 'applying' ? 'no majority has applied it' : null;
+      if (unknown === null) this.#answers.timedOut(commit);
+      else this.#answers.tell(commit, [Tag.failed, request, 'outcome-unknown', [`${unknown} before the deadline`, ...obstacles].join(': ')]);
+    }
   }
 
   #begin(commit: PendingCommit, held: PendingCommit | null): void {

@@ -95,6 +95,7 @@ export class HeldCommits {
   tick(): void {
     const { ledger, nowMs } = this.#options;
     ledger.heldKeys.tick();
+    if (this.#waiting.size === 0) return;
     for (const [commit, { untilMs }] of [...this.#waiting]) if (nowMs() >= untilMs) this.#resume(commit);
   }
 

@@ -116,6 +116,7 @@ export class Reservations {
 
   /** Returns the commits whose leases have just expired. */
   tick(): PendingCommit[] {
+    if (this.#reservations.size === 0) return [];
     const now = this.#nowMs();
     const over: PendingCommit[] = [];
     for (const [number, reservation] of this.#reservations) {

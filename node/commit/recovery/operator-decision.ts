@@ -179,6 +179,7 @@ export class OperatorDecision {
   }
 
   tick(): void {
+    if (this.#resolutions.size === 0) return;
     const now = this.#options.nowMs();
     for (const resolution of [...this.#resolutions.values()]) {
       const { phase, deadlineAtMs, roundUntilMs } = resolution;

@@ -35,6 +35,7 @@ export class Orphans {
   }
 
   tick(): void {
+    if (this.#options.ledger.undecided.size === 0) return;
     const { ledger, recovery, nowMs, randomUint32 } = this.#options;
     const now = nowMs();
     let room = recovery.roomBesideCoordinators;

@@ -269,6 +269,7 @@ export class Recovery {
   }
 
   tick(): void {
+    if (this.#attempts.size === 0) return;
     const now = this.#options.nowMs();
     for (const attempt of [...this.#attempts.values()]) {
       if (this.#answerWithoutFormerGroups(attempt)) continue;

@@ -96,6 +96,7 @@ export class Resolver {
   }
 
   tick(): void {
+    if (this.#askers.size === 0) return;
     const now = this.#options.nowMs();
     for (const [name, waiting] of this.#askers) {
       if (waiting.every(({ untilMs }) => now < untilMs)) continue;

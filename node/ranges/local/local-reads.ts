@@ -137,6 +137,7 @@ export class LocalReads {
   }
 
   tick(): void {
+    if (this.#pending.size === 0) return;
     for (const [request, { untilMs }] of [...this.#pending])
       if (this.#options.nowMs() >= untilMs) this.#fallBack(request);
   }

@@ -53,6 +53,11 @@ export class DueQueue {
     this.#versions = versions;
   }
 
+  /** No key has had an expiry since the start. */
+  get isUnused(): boolean {
+    return this.#isUsed === false;
+  }
+
   get isDue(): boolean {
     return this.#over.size > 0;
   }
