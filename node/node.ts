@@ -21,7 +21,7 @@ import { httpDenial } from './access/http-denial.ts';
 import type { Identity } from './access/users.ts';
 import type { AuditedSession } from './audit/audited-session.ts';
 import type { Caller } from './clients/caller.ts';
-import { ClientHeartbeats } from './clients/client-heartbeats.ts';
+import { clientHeartbeatOptions } from './clients/client-heartbeats.ts';
 import { Clients } from './clients/clients.ts';
 import { answerOver, transportRefusal } from './clients/transport-policy.ts';
 import { firstListOf, withFirstList } from './membership/chain.ts';
@@ -40,6 +40,7 @@ import type { Listener, Runtime, WebAnswer, WebRequest } from './runtime/runtime
 import { Kind, type ViewRecord } from './store/records.ts';
 import { Store, type JournalOwner } from './store/store.ts';
 import { levelOfLists } from './store/identity/stored-placement.ts';
+import { Ticker } from './ticker.ts';
 import { TraceRecorder } from './commit/trace-recorder.ts';
 import { readDirectly } from './commit/reads/direct-reads.ts';
 import { parseBody } from './commit/body.ts';
@@ -57,7 +58,7 @@ export class Node {
   readonly #loopback: Loopback;
   readonly #trace: TraceRecorder;
   readonly #clients: Clients;
-  readonly #clientHeartbeats: ClientHeartbeats;
+  readonly #ticker: Ticker;
   readonly #startedAtMs: number;
   /**
    * Called when the node has stopped because its disk has forgotten what others know of it, or to take over their placement. Another node
@@ -77,7 +78,6 @@ export class Node {
   #parts: Parts | null = null;
   #dispatch: Dispatch | null = null;
   #listener: Listener | null = null;
-  #timer: Timer | null = null;
   #stopping = false;
   /** From the wish that it stop until it does. */
   #handover: Handover | null = null;
@@ -96,7 +96,7 @@ export class Node {
     this.#store = new Store(runtime, options, owner, (key) => partitionOf(key, partitions));
     this.#trace = new TraceRecorder(id, runtime.clock, config.sizes?.trace);
     const { connectionsMax = Number.POSITIVE_INFINITY, log } = runtime;
-    this.#clientHeartbeats = new ClientHeartbeats(runtime, config.timing.heartbeatIntervalMs);
+    this.#ticker = new Ticker(runtime, config.timing, () => this.#tick());
     this.#clients = new Clients({ connectionsMax, peers: config.view.members.length - 1, log });
     this.#loopback = new Loopback((message) => (this.#dispatch as Dispatch).ofPeer(id, message, this.#store.incarnation));
   }
@@ -164,7 +164,7 @@ export class Node {
   /** Takes leave of everybody, writes what there is, and closes the disk: however long that takes, if another node `goesOn` on it here. */
   #end(done: () => void, goesOn = false): void {
     this.#stopping = true;
-    this.#timer?.cancel();
+    this.#ticker.stop();
     this.#listener?.close();
     this.#clients.close('the node is stopping');
     this.#parts?.peers.stop();
@@ -311,7 +311,7 @@ export class Node {
     const { timing, healing, upgrade, sizes, protocol } = this.#config;
     this.#parts = assemble({
       runtime: this.#runtime, timing, healing, upgrade, ...(sizes !== undefined && { sizes }), defaultProtocol: protocolNumber(protocol),
-      alwaysEndorses: this.#config.alwaysEndorses,
+      alwaysEndorses: this.#config.alwaysEndorses, heartbeatTimer: this.#ticker.peerHeartbeats,
       topology: this.#topology, clock: this.#clock, store: this.#store, ledger: this.#ledger, loopback: this.#loopback, trace: this.#trace,
       clients: this.#clients, startedAtMs: this.#startedAtMs, history: this.#config.history, login: this.#config.login,
       recoveryNeedsKeyRights: this.#config.recoveryNeedsKeyRights,
@@ -347,7 +347,7 @@ export class Node {
       if (this.#topology.full !== null && !this.#stopping) this.#loopback.during(() => this.#beganIn(this.#views.current));
       if (this.#stopping) return;
       this.#loopback.during(() => (this.#parts as Parts).peers.start());
-      this.#tick();
+      this.#ticker.start();
       this.#runtime.log.info({ url, epoch: this.#topology.epoch, ...this.#topology.partitionCounts }, 'ready');
       ready();
     }, {
@@ -376,7 +376,10 @@ export class Node {
       greeting = hello;
       // The session reads its options when it opens.
       if (fieldsOf(hello).nodeId === null) {
-        Object.assign(options, this.#clientHeartbeats.optionsFor(quiet === true, () => this.#clients.callerOf(accepted)));
+        const caller = (): Caller | undefined => this.#clients.callerOf(accepted);
+        Object.assign(options, clientHeartbeatOptions(this.#ticker.idleClientHeartbeats, quiet === true, caller));
+      } else {
+        Object.assign(options, { timer: this.#ticker.peerHeartbeats });
       }
       // Simulated connections have no way to be judged by.
       const objection = connection.channel && transportRefusal(this.#config, connection.channel, hello);
@@ -469,8 +472,6 @@ export class Node {
   };
 
   #tick(): void {
-    const next = [this.#config.timing.tickIntervalMs, () => this.#tick()] as const;
-    this.#timer = this.#runtime.tickAfter?.(...next) ?? this.#runtime.after(...next);
     this.#loopback.during(() => {
       this.#part.pauses.measure(this.#nowMs());
       const { standstillMs } = this.#part.pauses;

@@ -70,6 +70,7 @@ export class AuditLog {
   readonly #chains: Readonly<Record<ChainName, Chain>>;
   readonly #sessions: SessionSurroundings;
   readonly #readers = new WeakSet<Caller>();
+  readonly #hasOwnLog: boolean;
   #checkFilesAtMs = 0;
 
   /** Throws what the file system throws. */
@@ -93,6 +94,7 @@ export class AuditLog {
     const httpLogins = options.login === 'required' ? options.logins : null;
     this.#options = options;
     this.#chains = chains;
+    this.#hasOwnLog = settings !== undefined || chainNames.some((name) => chains[name].lastNumber > 0);
     this.#sessions = { ...options, recorder, context, holding: { sessions: new Set(), bytes: 0 } };
     this.heads = new Heads({ ...options, disk, own: entryChains.map((name) => chains[name]), records: chains.heads });
     this.logins = settings === undefined ? null : new LoginEvents({ recorder, users, httpLogins });
@@ -162,7 +164,7 @@ export class AuditLog {
   }
 
   tick(): void {
-    if (this.#options.settings === undefined && this.#chains.admin.lastNumber === 0 && !this.heads.hasSenders) return;
+    if (!this.#hasOwnLog && !this.heads.hasSenders) return;
     const { holding, recorder } = this.#sessions;
     for (const session of holding.sessions) session.release();
     recorder.tick();

@@ -5,6 +5,7 @@ import type { ErrorCode } from '../../client/wire/errors.ts';
 import { linkDefaults } from '../../client/wire/transport/link.ts';
 import { Tag, tagNames, type Hello, type Message, type Refuse, type Welcome } from '../../client/wire/messages/messages.ts';
 import type { Member } from '../../client/wire/placement/view.ts';
+import type { SharedTimer } from '../../client/wire/transport/shared-timer.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { Contacts } from './contacts.ts';
 import { Dialer } from './dialer.ts';
@@ -20,6 +21,7 @@ export interface PeersOptions extends HandshakesOptions {
   readonly runtime: Runtime;
   readonly loopback: Loopback;
   readonly heartbeatIntervalMs: number;
+  readonly heartbeatTimer?: SharedTimer;
   /** How long this node's journal takes to flush. */
   readonly flush?: { readonly bounds: Delay };
   /** With the addresses of the configuration. */
@@ -82,6 +84,7 @@ export class Peers implements Outbox, LevelListener {
       runtime, topology, configured, sessions: this.#sessions,
       optionsFor: (node) => ({
         ...linkDefaults, heartbeatIntervalMs, frames: this.frames, own: this.distances, mayRest: () => this.contacts.isDistant(node),
+        timer: options.heartbeatTimer,
       }),
       hello: (node, version, isKnock) => this.#introductions.hello(node, version, isKnock),
       judge: (node, welcome) => this.#introductions.judgeWelcome(node, welcome),

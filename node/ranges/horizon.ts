@@ -107,18 +107,21 @@ export class Horizon {
     const atMs = nowMs();
     const isOlder = (timed: Timed | undefined, ms: number): boolean => timed !== undefined && atMs - timed.atMs >= ms;
     const samples = this.#samples;
+    const { now } = clock;
+    const windowAgo = now - windowMs * ticksPerMs;
     // The clock was set back.
-    while ((samples.at(-1)?.timestamp ?? 0) > clock.now) samples.pop();
-    if (this.#windowBegin > clock.now) this.#windowBegin = Math.max(0, this.#windowAgo);
+    while ((samples.at(-1)?.timestamp ?? 0) > now) samples.pop();
+    if (this.#windowBegin > now) this.#windowBegin = Math.max(0, windowAgo);
     if (samples.length === 0 || isOlder(samples.at(-1), windowMs / samplesPerWindow))
-      samples.push({ atMs, timestamp: clock.now });
+      samples.push({ atMs, timestamp: now });
     while (isOlder(samples[0], windowMs)) this.#windowBegin = (samples.shift() as Timed).timestamp;
     while (isOlder(this.#holds[0], this.holdMs)) this.#holds.shift();
-    const held = Math.min(...this.#holds.map(({ timestamp }) => timestamp));
+    let held = Infinity;
+    for (const { timestamp } of this.#holds) held = Math.min(held, timestamp);
     history.horizon = Math.min(this.#windowBegin, held, this.#options.closedTimestamps.servableUpTo);
     // A stored horizon that moved with every run would never become due.
     const pending = this.#storedHorizon > this.#windowBegin ? this.#storedHorizon : Infinity;
-    history.horizonAtStart = Math.max(0, Math.min(this.#windowAgo, held, pending));
+    history.horizonAtStart = Math.max(0, Math.min(windowAgo, held, pending));
     history.bytesMax = Math.max(bytesMax, atMs < this.#backup.untilMs ? this.#backup.bytesMax : 0);
   }
 

@@ -158,11 +158,11 @@ export class Watches {
 
   tick(): void {
     const now = this.#options.nowMs();
-    if (this.#listening.size > 0) for (const [request, { untilMs }] of [...this.#listening]) if (now >= untilMs) this.#put(request, null);
+    if (this.#listening.size > 0)
+      for (const [request, { untilMs }] of [...this.#listening]) if (now >= untilMs) this.#put(request, null);
     if (now - this.#checked.atMs >= rest.checkIntervalMs) this.#checkResting(now);
     if (this.#scanning.size + this.#due.size === 0) return;
-    for (const [question, sinceMs] of this.#scanning)
-      if (now - sinceMs >= waitMsMax) this.#scanning.delete(question);
+    for (const [question, sinceMs] of this.#scanning) if (now - sinceMs >= waitMsMax) this.#scanning.delete(question);
     this.#startDue();
   }
 

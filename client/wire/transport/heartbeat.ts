@@ -23,6 +23,8 @@ export interface HeartbeatOptions extends LivenessOptions {
   readonly intervalsPerBeatAtRest?: number;
   /** Used at rest. It must have the heartbeats' interval. */
   readonly restTimer?: SharedTimer;
+  /** Used at all times, with the same interval. It suits few sessions, because their heartbeats leave together. */
+  readonly timer?: SharedTimer | undefined;
 }
 
 /** A new session needs this many heartbeats to measure its distance. */
@@ -139,10 +141,10 @@ export class Heartbeat {
     this.#roundTripMs = this.#roundTripMs === 0 ? sampleMs : this.#roundTripMs + (sampleMs - this.#roundTripMs) / 8;
   }
 
-  readonly #onDue = (): void => {
+  readonly #onDue = (lateMs?: number): void => {
     const nowMs = this.#environment.clock.monotonicMs();
     this.#excuseOwnPause(nowMs);
-    this.lagMs = lagOf(nowMs - this.#timerSetForMs);
+    this.lagMs = lagOf(lateMs ?? nowMs - this.#timerSetForMs);
     if (this.#isFrameArriving()) {
       this.#liveness.heard(nowMs);
       // The peer's heartbeats wait behind that frame and get no answers, so it needs ours, even at rest.
@@ -161,10 +163,10 @@ export class Heartbeat {
   }
 
   #next(nowMs: number): void {
-    const { heartbeatIntervalMs, intervalsPerBeatAtRest = 10, restTimer, mayRest } = this.#options;
+    const { heartbeatIntervalMs, intervalsPerBeatAtRest = 10, timer, restTimer = timer, mayRest } = this.#options;
     const isSpare = this.#intervals++ % intervalsPerBeatAtRest !== 0 && this.#sent >= beatsBeforeRest && this.#isAnswering;
     this.#isResting = mayRest?.() === true && isSpare;
-    const shared = this.#isResting ? restTimer?.add(this.#onDue) : undefined;
+    const shared = (this.#isResting ? restTimer : timer)?.add(this.#onDue);
     this.#timer = shared ?? this.#environment.after(heartbeatIntervalMs, this.#onDue);
     this.#timerSetForMs = this.#dueMs = Math.max(nowMs, shared?.dueMs ?? nowMs + heartbeatIntervalMs);
     // A peer that is not asked is not silent. So the learned rhythm stays the quick one, by which the next heartbeat is judged.

@@ -24,7 +24,7 @@ const ticksPerFullBroadcast = 30;
 export class Watermarks {
   readonly #options: WatermarksOptions;
   /** The marks last sent, and the nodes they were sent to. */
-  #last = '';
+  #last: number | string = '';
   readonly #sentTo = new Set<string>();
   #ticks = 0;
 
@@ -40,9 +40,9 @@ export class Watermarks {
   tick(): void {
     const { topology, coordinator, commits, outbox, contacts, flow } = this.#options;
     const marks = coordinator.marks(commits.lowestPending);
-    const text = marks.join();
-    if (text !== this.#last) this.#sentTo.clear();
-    this.#last = text;
+    const summary = marks[2].length === 0 ? marks[1] : marks.join();
+    if (summary !== this.#last) this.#sentTo.clear();
+    this.#last = summary;
     const isForAll = ++this.#ticks % ticksPerFullBroadcast === 0;
     for (const id of topology.active) {
       if (this.#sentTo.has(id) || (!isForAll && (contacts.isDistant(id) || flow?.isLagging(id) === true))) continue;
