@@ -136,10 +136,6 @@ export class WriteCall extends Call<Written> implements Committer {
     this.#order.claims = claims;
   }
 
-  protected get encodedKey(): EncodedKey {
-    return this.#encoded;
-  }
-
   /** The name of the transaction that has committed. */
   protected get transaction(): string {
     return this.#commit?.name as string;

@@ -4,12 +4,10 @@
  */
 import type { Router } from '../../connection/routing.ts';
 import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
-import { spaceOf } from '../../keys/space.ts';
 import type { TransactionOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
-import { writerOf } from '../versions/writer.ts';
 import { isIndexed } from './maintenance.ts';
 
 /** By handle and key: resolves when all writes so far have ended. */
@@ -23,16 +21,8 @@ export function writeInOrder<R>(
   options: TransactionOptions,
 ): Promise<R> {
   if (isIndexed(key)) return afterEarlierWrites(db, key, write, options);
-  const [space, encoded] = [spaceOf(key), encodeKey(key)];
-  const writer = space && writerOf(routerOf(db), space);
-  if (writer?.blindWrites.has(encoded) !== true) {
-    const previous = lastWrites.get(routerOf(db))?.get(encoded);
-    return db.transaction(previous === undefined ? write : (tx) => previous.then(() => write(tx)), options);
-  }
-  const earlier = new Promise<void>((resolve) => writer.blindWrites.after(encoded, resolve));
-  const result = db.transaction((tx) => earlier.then(() => write(tx)), options);
-  const group = writer.delayedWrites.begin(encoded);
-  return result.finally(() => writer.delayedWrites.end(group));
+  const previous = lastWrites.get(routerOf(db))?.get(encodeKey(key));
+  return db.transaction(previous === undefined ? write : (tx) => previous.then(() => write(tx)), options);
 }
 
 /** Like `writeInOrder`, but later writes wait for this one even if the key has no indexes. */

@@ -1,5 +1,5 @@
 /** A blind write through the definition of a space without indexes. It takes one round trip, unless a node refuses it. */
-import type { Key } from '../../keys/keys.ts';
+import { encodeKey, type Key } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import type { WriteOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
@@ -10,7 +10,6 @@ import { keepExpiry } from '../calls/expiry.ts';
 import type { Handle } from '../handle.ts';
 import { afterEarlierWrites } from '../indexes/write-order.ts';
 import { admit, admitAgain, knownAdmission } from './admission.ts';
-import type { WriteGroup } from './pending-writes.ts';
 import { checkWrite } from './write-warnings.ts';
 import { writerOf, type Admission, type RepeatedWrite, type SpaceWriter } from './writer.ts';
 
@@ -40,8 +39,6 @@ class SpaceWrite extends WriteCall {
   readonly #number: number;
   #claim: number | undefined;
   #refusals = 0;
-  #hasStarted = false;
-  #group: WriteGroup | undefined;
 
   constructor(db: Handle, key: Key, value: Value, options: WriteOptions | undefined, operation: Operation | undefined) {
     super(routerOf(db), key, value, options, operation);
@@ -57,22 +54,6 @@ class SpaceWrite extends WriteCall {
   }
 
   protected override start(): void {
-    if (this.#hasStarted) return this.#attempt();
-    this.#hasStarted = true;
-    const { blindWrites, delayedWrites } = this.#writer;
-    const key = this.encodedKey;
-    // No row refuses `expire`, and counters alternate it with `add`.
-    if (this.#operation !== 'expire') this.#group = blindWrites.begin(key);
-    if (delayedWrites.has(key)) delayedWrites.after(key, () => this.settled || this.#attempt());
-    else this.#attempt();
-  }
-
-  protected override release(): void {
-    super.release();
-    if (this.#group !== undefined) this.#writer.blindWrites.end(this.#group);
-  }
-
-  #attempt(): void {
     if (this.#space.versioning === undefined) return super.start();
     const admission = knownAdmission(this.router, this.#space);
     if (admission === undefined) this.#sendWhenAdmitted();
@@ -96,7 +77,7 @@ class SpaceWrite extends WriteCall {
 
   override committed(version: Version, isLast: boolean): void {
     if (this.#writer.repeated.size > 0) {
-      for (const earlier of this.#writer.repeated.get(this.encodedKey) ?? []) {
+      for (const earlier of this.#writer.repeated.get(encodeKey(this.#key)) ?? []) {
         if (earlier.number > this.#number) continue;
         if (this.#operation === 'expire') earlier.keepsExpiry = true;
         else if (this.#operation === undefined) earlier.overtakenBy = { version, transaction: this.transaction };
@@ -116,11 +97,8 @@ class SpaceWrite extends WriteCall {
 
   /** Writes that nobody awaits keep their order: nodes refuse them in that order, and one that commits makes the earlier ones void. */
   async #repeatAfterRead(): Promise<Written> {
-    const [key, encoded, { repeated }] = [this.#key, this.encodedKey, this.#writer];
+    const [key, encoded, { repeated }] = [this.#key, encodeKey(this.#key), this.#writer];
     const write: RepeatedWrite = { number: this.#number, keepsExpiry: this.#operation === 'replace' };
-    // The write stays pending after the call has handed it over.
-    const group = this.#group;
-    this.#group = undefined;
     const ofKey = repeated.get(encoded) ?? new Set();
     repeated.set(encoded, ofKey.add(write));
     const timeoutMs = Math.max(1, Math.ceil(this.deadlineAtMs - this.router.nowMs()));
@@ -144,7 +122,6 @@ class SpaceWrite extends WriteCall {
       );
       return (written ?? write.overtakenBy) as Written;
     } finally {
-      if (group !== undefined) this.#writer.blindWrites.end(group);
       ofKey.delete(write);
       if (ofKey.size === 0) repeated.delete(encoded);
     }

@@ -4,7 +4,6 @@ import type { Index } from '../../keys/indexes.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import type { Written } from '../../transaction/single.ts';
-import { PendingWrites } from './pending-writes.ts';
 
 /** The terms on which a versioned definition writes. */
 export interface Admission {
@@ -44,10 +43,6 @@ export class SpaceWriter {
   mayReadRows = true;
   mayReadIndexes = true;
   readonly repeated = new Map<EncodedKey, Set<RepeatedWrite>>();
-  /** A node may refuse these, and they are then repeated. So a later `add` or conditional write of the key waits for them. */
-  readonly blindWrites = new PendingWrites();
-  /** The calls that have had to wait. Later blind writes wait for them in turn. */
-  readonly delayedWrites = new PendingWrites();
   readonly #router: Router;
   readonly #admissions = new WeakMap<SpaceDefinition, AdmissionState>();
   readonly #warned = new Set<string>();

@@ -66,11 +66,12 @@ export function applyOperations(operations: Operations, entryOf: (key: Key) => {
     const stored = present === entry.value ? entry : null;
     const own = schemaVersionOf(operandBytes);
     const row = present === null ? own : schemaVersionOf(present);
-    if (operationKinds[kind] === 'replace' && row.version > own.version) return clash('newer-row');
+    const replacement = operationKinds[kind] === 'replace' && row.version > own.version ? overNewerRow(operandBytes, present) : operandBytes;
+    if (replacement === undefined) return clash('newer-row');
     if (operationKinds[kind] === 'expire' || operationKinds[kind] === 'replace') {
       const value = operationKinds[kind] === 'expire'
         ? present && withExpiryOf(operandBytes, present)
-        : operandBytes && expiringLike(present ?? operandBytes, stored, withoutExpiry(operandBytes));
+        : replacement && expiringLike(present ?? replacement, stored, withoutExpiry(replacement));
       if (value === null || value.length > limits.valueBytesMax) return clash(AbortReason.operand);
       writes.set(key, value);
       continue;
@@ -96,12 +97,28 @@ export function applyOperations(operations: Operations, entryOf: (key: Key) => {
   return { reads, writes, clash: null };
 }
 
+/**
+ * What an older writer may store in place of a newer row, if anything. A number has no fields to lose, so it takes the row's version,
+ * as the result of `add` does. A refusal would let the client's next `add` overtake the repeated write.
+ */
+function overNewerRow(written: Value, stored: Value): Uint8Array | undefined {
+  const row = schemaVersionOf(stored);
+  if (written === null || !areCompatible(row, schemaVersionOf(written))) return undefined;
+  if (numeric(written) === 'other' || numeric(stored) === 'other') return undefined;
+  const value = withSchemaVersion(written, row);
+  return value.length <= limits.valueBytesMax ? value : undefined;
+}
+
 /** Adds the reads by which replicas validate that no guarded value replaces a row of a higher schema version. */
-export function withGuards(applied: Applied, guarded: ReadonlyMap<Key, number>, entryOf: (key: Key) =>
+export function withGuards(applied: Applied, guarded: ReadonlyMap<Key, Value>, entryOf: (key: Key) =>
   { version: Version; value: Value }): Applied {
-  for (const [key, schemaVersion] of applied.clash === null ? guarded : []) {
+  for (const [key, written] of applied.clash === null ? guarded : []) {
     const { version, value } = entryOf(key);
-    if (schemaVersionOf(value).version > schemaVersion) return { ...applied, clash: { reason: 'newer-row', key, value, version } };
+    if (schemaVersionOf(value).version > schemaVersionOf(written).version) {
+      const replacement = overNewerRow(written, value);
+      if (replacement === undefined) return { ...applied, clash: { reason: 'newer-row', key, value, version } };
+      applied.writes.set(key, replacement);
+    }
     applied.reads.set(key, value === null ? 0 : version);
   }
   return applied;
@@ -120,7 +137,7 @@ export function bodyWith(
   if (torn !== undefined) return torn;
   // Both must be current: the older of the two says whether they are.
   readKeys.forEach((key, i) => reads.set(key, Math.min(readVersions[i] as Version, reads.get(key) ?? Number.POSITIVE_INFINITY)));
-  writeKeys.forEach((key, i) => writes.set(key, writeValues[i] as Value));
+  writeKeys.forEach((key, i) => writes.has(key) || writes.set(key, writeValues[i] as Value));
   // Sorted as the client sorts, so that both name the same home partition.
   const sorted: { key: Key; value: Value; partition: number }[] = [];
   writes.forEach((value, key) => sorted.push({ key, value, partition: partitionOf(key) }));

@@ -101,7 +101,7 @@ export class ServerSideOperations {
     const { topology, answers, steps } = this.#options;
     if (applied.clash !== null) return this.#confirmClash(commit, applied.clash);
     // Nothing in the batch may follow a replaced value: the key must hold it at the commit's version.
-    const operands = replacesValue(commit.operations ?? []) ? [] : [...applied.writes.keys()];
+    const operands = replacesValue(commit.operations ?? []) ? [] : operationKeys(commit.operations ?? []);
     const bytes = bodyWith(commit.body, applied, topology.partitionOf);
     if (typeof bytes === 'string') return steps.lost(commit, { reason: AbortReason.stale, key: bytes });
     // The stored value may be far larger than the operand, and too large for any message.

@@ -31,8 +31,8 @@ export interface SpaceChecksOptions {
   readonly answers: CommitAnswers;
 }
 
-/** Keys whose current rows may be newer than the values that replace them, with the schema versions of those values. */
-export type Guarded = ReadonlyMap<Key, number>;
+/** Keys whose current rows may be newer than the values that replace them, with those values. */
+export type Guarded = ReadonlyMap<Key, Value>;
 
 const unguarded: Guarded = new Map();
 const remedy = 'Use the current definition of the space; dtp commands take it with --definitions.';
@@ -51,7 +51,7 @@ export class SpaceChecks {
     // The node's own commits delete expired keys, or write keys of no space.
     if (client.level === undefined) return unguarded;
     commit.checkedAt = spaceRules.generation;
-    let guarded: Map<Key, number> | undefined;
+    let guarded: Map<Key, Value> | undefined;
     let checkedTable: SpaceRule | undefined;
     const operationCount = (operations?.length ?? 0) / operationStride;
     for (let i = 0; i < body.writeKeys.length + operationCount; i++) {
@@ -72,7 +72,7 @@ export class SpaceChecks {
       }
       // Operations compare the versions themselves.
       const isOlder = at < 0 && rowVersion !== undefined && rowVersion < (rule?.record.newestRow ?? 1);
-      if (isOlder && commit.names['restore'] !== true) (guarded ??= new Map()).set(key, rowVersion);
+      if (isOlder && commit.names['restore'] !== true) (guarded ??= new Map()).set(key, value);
     }
     return guarded ?? unguarded;
   }

@@ -72,7 +72,8 @@ describe('a row with a schema version', () => {
       await store(raw, ['ticket', 2], 10, 2, 2);
       await db.add(['ticket', 1], 1);
       await expect(db.add(['ticket', 2], 1)).rejects.toMatchObject(outdated('newer-row'));
-      await expect(db.set(['ticket', 1], 0)).rejects.toMatchObject(outdated('newer-row'));
+      await expect(db.set(['ticket', 1], 'text')).rejects.toMatchObject(outdated('newer-row'));
+      await expect(db.set(['ticket', 2], 0)).rejects.toMatchObject(outdated('newer-row'));
       expect(await db.getMany([1, 2].map((id) => ['ticket', id]))).toEqual([11, 10]);
     }));
 });

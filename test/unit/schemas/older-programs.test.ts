@@ -151,10 +151,11 @@ describe('an older program', () => {
       const [v1, v2] = [1, 2].map((version) => space('n', z.number(), { version }));
       await db.set(v1(1), 0);
       await db.set(v2(1), 1);
-      const results = await Promise.all([10, 20, 30].flatMap((n) => [db.set(v1(1), n), db.add(v1(1), 5)]));
-      expect(results.flatMap(({ value }) => value ?? [])).toEqual([15, 25, 35]);
-      await Promise.all([db.set(v1(1), 1), db.add(v1(1), 1), db.delete(v1(1)), db.add(v1(1), 7)]);
-      expect(await db.get(v2(1))).toBe(7);
+      for (const options of [{ expireInMs: 60_000 }, { keepExpiry: true }]) {
+        await Promise.all([db.set(v1(1), 10, options), db.add(v1(1), 5)]);
+        expect(await db.entry(v2(1))).toMatchObject({ value: 15, expiresAt: expect.any(Date) });
+        expect((await versionOf(db, v2(1))).version).toBe(2);
+      }
     }));
 
   it('keeps the order of writes that it does not await', () =>

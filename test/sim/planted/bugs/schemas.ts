@@ -61,6 +61,7 @@ export const schemaBugs: readonly PlantedBug[] = [
   }),
   inModel('operation-on-older-row', 'An atomic operation is applied to a row that a function has yet to convert.', {
     module: 'node/commit/coordinator/operations.ts',
+    in: 'applyOperations',
     find: 'areCompatible($row, $own)',
     replace: '$own.version >= $row.oldestReader',
   }),
