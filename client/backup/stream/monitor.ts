@@ -173,11 +173,14 @@ export class Monitor {
       this.#reported = { atMs: nowMs, state: this.#state };
       const record = { name, report, ...(facts && { facts }), ...(lease !== undefined && { lease }) };
       if (permit === undefined) return tryRecord(this.#cluster, record);
-      const onDenied = (): void => void (this.#isPermitDenied = true);
+      let isDenied = false;
+      const onDenied = (): void => void (isDenied = true);
       const isRecorded = await tryRecord(this.#cluster, { ...record, report: { ...report, permit } }, onDenied);
-      if (!this.#isPermitDenied) return isRecorded;
-      this.#options.onAlert(withoutPermit, false);
-      return tryRecord(this.#cluster, record);
+      if (!isDenied) return isRecorded;
+      // A user who may record nothing for a while must not lose the permit for good.
+      this.#isPermitDenied = await tryRecord(this.#cluster, record);
+      if (this.#isPermitDenied) this.#options.onAlert(withoutPermit, false);
+      return this.#isPermitDenied;
     });
   }
 
