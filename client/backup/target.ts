@@ -20,6 +20,7 @@ import { lockWriter, type LocalOptions } from './s3/local-writers.ts';
 import { S3Folder } from './s3/s3-folder.ts';
 import { keepHeartbeat } from './stream/runs.ts';
 import { sleep, type Timing } from './timing.ts';
+import { machineUptime, type Uptime } from './uptime.ts';
 
 export interface TargetOptions extends LocalOptions {
   readonly s3: S3Options;
@@ -33,6 +34,7 @@ export interface TargetOptions extends LocalOptions {
   readonly makeScratch: () => string;
   /** A simulation replaces these. */
   readonly timing?: Timing;
+  readonly uptime?: () => Uptime;
   readonly disk?: Folder;
   readonly lockWriter?: LeaseOptions['lockWriter'];
 }
@@ -81,7 +83,7 @@ export class Target {
     setMaxListeners(0, signal);
     const scratch = (): Folder => new DiskFolder(makeScratch(), false);
     this.timing = options.timing ?? realEnvironment();
-    this.options = { ...options, timing: this.timing };
+    this.options = options.timing === undefined ? { ...options, timing: this.timing, uptime: machineUptime } : options;
     this.remote = remote;
     this.signal = signal;
     this.stored = remote

@@ -3,6 +3,7 @@ import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
 import { addToSeries, type Job, type RunOptions, type Taken } from '../run.ts';
 import { randomHex } from '../timing.ts';
+import { settingAt } from '../uptime.ts';
 import { hasHistory, readChanges } from './feed.ts';
 import { stopOlderReleases } from './files.ts';
 import { cutOf } from './locate.ts';
@@ -48,6 +49,8 @@ export async function beginRun(job: Job, cluster: RawCluster, standing: Standing
     target.storeMs,
     randomHex(target.timing, 2),
   );
+  const uptime = target.options.uptime?.();
+  const clock = uptime && settingAt(uptime, cluster.wallMsAt((await cluster.origin()).at));
   const position = await positionIn(standing);
   const wasBlank = await isBlank(catalog);
   let fork = await forkOf(cluster, standing, position);
@@ -72,6 +75,7 @@ export async function beginRun(job: Job, cluster: RawCluster, standing: Standing
       host: target.host,
       from,
       timeMs,
+      clock,
       parent: fork?.link ?? null,
       restored: fork === null && position === undefined ? await unchangedRestore(cluster, standing, from) : undefined,
       isRecorded,

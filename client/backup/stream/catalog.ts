@@ -63,6 +63,7 @@ export interface Tail {
   readonly recorded: Version;
   /** Later changes may have arrived after the lock was released. Infinity unless the run is sealed. */
   readonly sealedAt: Version;
+  readonly clock: Header['clock'];
   readonly hasStream: boolean;
   readonly isFinal: boolean;
 }
@@ -186,6 +187,7 @@ export class Catalog {
         changed: end === idleUntil ? (header.newest ?? 0) : end.instant,
         recorded: header.recorded ?? 0,
         sealedAt: heartbeat?.isSealed === true ? heartbeat.stored : Infinity,
+        clock: header.clock,
         hasStream: isRun || last !== null,
         isFinal: heartbeat?.isFinal === true,
       };

@@ -1,8 +1,8 @@
 /**
  * Finds the places in a series where the writer's clock was set back, after which some times occur twice.
  *
- * The series has a version and a time for the end of each file. A step shows in three ways: the time goes back, the
- * versions get ahead of the time, or the time stops being ahead of the store's (docs/how-backups-work.md).
+ * The series has a version and a time for the end of each file. A step shows in four ways: the time goes back, it falls
+ * behind the versions or the machine's uptime, or it stops being ahead of the store's (docs/how-backups-work.md).
  */
 import { ticksPerMs, wallMsOf } from '../../wire/instants.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
@@ -10,6 +10,7 @@ import { clockToleranceMs, leadingRate } from '../../wire/version-lead.ts';
 import { BackupFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import { streamLease } from '../s3/lease.ts';
+import type { Uptime } from '../uptime.ts';
 import { endOf, type Branch, type Catalog, type Point } from './catalog.ts';
 import { nameOf } from './files.ts';
 import { readHeartbeat } from './runs.ts';
@@ -70,6 +71,25 @@ export class Readings {
     if (tail.end.instant > after) yield reading(tail.end, tail.stored, () => this.#heartbeatMs(branch));
   }
 
+  /**
+   * How fast the clock was at the last reading, which no later one can correct; 0 if nothing shows that. A clock that was
+   * also fast before the branch `from` keeps its own times. `uptime` is that of the restoring machine.
+   */
+  async fastMsAtEnd(last: Reading, from: Branch, uptime: Uptime | undefined): Promise<number> {
+    const skewMs = await skewOf(last);
+    if (skewMs <= toleranceMs) return 0;
+    const { clock } = await this.#catalog.tail(last.branch);
+    if (uptime !== undefined && clock?.boot === uptime.boot) {
+      const setBackMs = Math.min(clock.offsetMs, clock.machineOffsetMs) - (uptime.wallMs - uptime.ms);
+      if (setBackMs > toleranceMs) return setBackMs;
+    }
+    if (Number.isNaN(skewMs)) return 0;
+    const before = (from.start?.parent && (await this.#catalog.branch(from.start.parent.branch))) ?? from;
+    // A run with a parent begins with an old reading, which says nothing about its own clock.
+    const { value: first } = await this.of(before, before.begin.instant - (before.start?.parent ? 0 : 1)).next();
+    return first !== undefined && (await skewOf(first)) <= toleranceMs ? skewMs : 0;
+  }
+
   async #heartbeatMs({ id, files }: Branch): Promise<number | undefined> {
     const kept = (await this.#uploadsIn(files.folder))?.get('heartbeat.json');
     if (kept !== undefined) return (await readHeartbeat(this.#catalog.series, id))?.renewedMs ?? kept;
@@ -84,6 +104,14 @@ export class Readings {
   }
 }
 
+/** How far the clock was set back between two runs, according to the uptime. 0 if that is unknown. */
+export async function setBackMsBetween(catalog: Catalog, earlier: Branch | null, later: Branch): Promise<number> {
+  const after = later.start?.clock;
+  if (earlier === null || earlier === later || after === undefined) return 0;
+  const { clock: before } = await catalog.tail(earlier);
+  return before?.boot === after.boot ? before.offsetMs - after.offsetMs : 0;
+}
+
 /** NaN if the store's time is unknown. */
 const skewOf = async (reading: Reading): Promise<number> => timeOf(reading) - ((await reading.storedMs()) ?? NaN);
 
@@ -94,12 +122,12 @@ const skewOf = async (reading: Reading): Promise<number> => timeOf(reading) - ((
 export async function stepBetween(
   earlier: Reading,
   later: Reading,
-  { asksStore, jumpMs }: { asksStore: boolean; jumpMs: number },
+  { asksStore, jumpMs, setBackMs }: { asksStore: boolean; jumpMs: number; setBackMs: number },
 ): Promise<Step | null> {
   const elapsedMs = (later.instant - earlier.instant) / ticksPerMs / leadingRate;
   const hasGainedLead =
     earlier.branch.line === later.branch.line && gainsLead(earlier, later) && elapsedMs <= elapsedMsMax;
-  const fromMs = timeOf(later) - (hasGainedLead ? elapsedMs : 0);
+  const fromMs = Math.min(timeOf(later) - (hasGainedLead ? elapsedMs : 0), timeOf(earlier) - setBackMs);
   const stepMs = timeOf(earlier) - fromMs;
   const isVisible = stepMs > toleranceMs;
   if (!isVisible && !asksStore) return null;
@@ -114,8 +142,8 @@ export async function stepBetween(
   }
   const wasRight = Math.abs(before) <= toleranceMs && stepMs > 3 * toleranceMs;
   if (!isVisible || wasRight) return null;
-  // The step is larger than it looks by the time for which the node was down.
-  const sizeMs = earlier.branch === later.branch ? stepMs : Math.max(stepMs, jumpMs);
+  // Unless the uptime has measured it, the step is larger than it looks by the time for which the node was down.
+  const sizeMs = earlier.branch === later.branch || setBackMs > toleranceMs ? stepMs : Math.max(stepMs, jumpMs);
   return { fromMs: timeOf(earlier) - sizeMs, isCorrection: false };
 }
 
@@ -123,12 +151,13 @@ export async function stepBetween(
  * Versions that are ahead of the clock stand still while the node is down. So the time of a change is unknown if it was
  * made then, and before the run that stored it had started. Resolves to whether such a change follows the point.
  */
-export async function precedesUndatedChange(branch: Branch, point: Point): Promise<boolean> {
+export async function precedesUndatedChange(catalog: Catalog, branch: Branch, point: Point): Promise<boolean> {
   const { start, begin, files } = branch;
   if (!start?.parent || timeOf(point) >= startedMsOf(branch) - toleranceMs) return false;
+  const setBackMs = await setBackMsBetween(catalog, await catalog.branch(start.parent.branch), branch);
   for await (const segment of files.after(point.instant)) {
     const runningMs = segment.timeMs - startedMsOf(branch);
-    if (Math.max(leadOf(begin), leadOf(endOf(segment))) > toleranceMs) {
+    if (Math.max(setBackMs, leadOf(begin), leadOf(endOf(segment))) > toleranceMs) {
       const startedAt = segment.to - Math.max(0, runningMs) * leadingRate * ticksPerMs;
       const content = await files.read(segment);
       // The restore itself reports a damaged file.

@@ -9,6 +9,7 @@ import { BackupFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import type { Row } from '../rows.ts';
 import { bytesOf, putRow, readSealed, rowAt, writeSealed } from '../segments.ts';
+import type { ClockSetting } from '../uptime.ts';
 
 export const streamName = 'stream';
 const format = 1;
@@ -36,6 +37,8 @@ export interface Header {
   readonly newest?: Version | undefined;
   /** The newest change that the database had recorded in its position before it was uploaded. */
   readonly recorded?: Version | undefined;
+  /** Of the database's clock at the end. A slow response can only have lowered it. */
+  readonly clock?: ClockSetting | undefined;
 }
 
 export interface Content extends Header {

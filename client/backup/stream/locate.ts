@@ -6,8 +6,9 @@ import { BackupFault, damaged } from '../fault.ts';
 import { inParallel } from '../folder.ts';
 import { manifestName } from '../manifest.ts';
 import { timeMsOf } from '../series-names.ts';
+import type { Uptime } from '../uptime.ts';
 import { pointOf, type Branch, type Catalog, type Point, type Tail } from './catalog.ts';
-import { precedesUndatedChange, Readings, stepBetween, type Reading } from './clock-steps.ts';
+import { precedesUndatedChange, Readings, setBackMsBetween, stepBetween, type Reading } from './clock-steps.ts';
 import type { Segment } from './files.ts';
 import { runPattern, type Cut } from './runs.ts';
 
@@ -33,15 +34,22 @@ export const cutOf = ({ id }: Branch, { stored, idleUntil }: Tail, at: Version):
 });
 
 /** Null if no branch covers the moment. Without `at`, the newest moment. `run` limits it to a run and its ancestors. */
-export async function locate(catalog: Catalog, at: At | undefined, run?: number | string): Promise<Located | null> {
+export async function locate(
+  catalog: Catalog,
+  at: At | undefined,
+  run?: number | string,
+  uptime?: Uptime,
+): Promise<Located | null> {
   const seen: Branch[] = [];
   const first = await search(catalog, at, run, seen);
   if (!(at instanceof Date)) return first;
   const from = seen.findIndex((each) => (first === null ? msAfter(each.begin, at) >= 0 : each.id === first.cut.branch));
   const history = seen.filter((each, place) => place === from || (each.isRun && (from < 0 || place < from))).reverse();
-  const found = await afterClockSteps(catalog, at, first, { history, isAncestry: run !== undefined });
+  const found = await afterClockSteps(catalog, at, first, { history, isAncestry: run !== undefined, uptime });
   const branch = history.find(({ id }) => id === found?.cut.branch);
-  return found !== null && branch !== undefined && (await precedesUndatedChange(branch, found.point)) ? null : found;
+  return found !== null && branch !== undefined && (await precedesUndatedChange(catalog, branch, found.point))
+    ? null
+    : found;
 }
 
 /** Takes the recorded times to increase. `seen` gets the branches that it has looked at, newest first. */
@@ -93,7 +101,7 @@ async function afterClockSteps(
   catalog: Catalog,
   at: Date,
   first: Located | null,
-  { history, isAncestry }: { history: readonly Branch[]; isAncestry: boolean },
+  { history, isAncestry, uptime }: { history: readonly Branch[]; isAncestry: boolean; uptime: Uptime | undefined },
 ): Promise<Located | null> {
   const readings = new Readings(catalog);
   const rivals: Located[] = [];
@@ -117,7 +125,8 @@ async function afterClockSteps(
     for await (const reading of readings.of(branch, reached)) {
       if (isPassed && last !== undefined && msAfter(last, at) <= 0) {
         asksStore &&= ((await last.storedMs()) ?? Infinity) < at.getTime();
-        const step = await stepBetween(last, reading, { asksStore, jumpMs: jumpMs ?? 0 });
+        const setBackMs = await setBackMsBetween(catalog, last.branch, branch);
+        const step = await stepBetween(last, reading, { asksStore, jumpMs: jumpMs ?? 0, setBackMs });
         if (step !== null && step.fromMs < at.getTime()) {
           if (answer !== null && msAfter(answer.point, at) === 0 && !step.isCorrection) rivals.push(answer);
           [answer, isPassed, jumpMs] = [null, false, undefined];
@@ -136,9 +145,24 @@ async function afterClockSteps(
       [last, reached] = [reading, reading.instant];
     }
   }
+  const from = history.find(({ id }) => id === answer?.cut.branch);
+  if (answer !== null && from !== undefined && last !== undefined && msAfter(last, at) < 0) {
+    const fastMs = await readings.fastMsAtEnd(last, from, uptime);
+    if (msAfter(last, at) + fastMs > 0) throw endsTooLate(catalog, at, answer, fastMs);
+  }
   if (!isPassed) answer = await endOf((last as Reading).branch);
   if (rivals.length > 0) throw occursTwice(catalog, at, rivals[0] as Located, answer);
   return answer;
+}
+
+function endsTooLate({ series }: Catalog, at: Date, { cut }: Located, fastMs: number): BackupFault {
+  return new BackupFault(
+    'refused',
+    (option) =>
+      `${series.path} cannot tell which moment ${at.toISOString()} is, because the clock of its last writer was ` +
+      `${Math.round(fastMs / 1_000)} s fast. For that time by the writer's clock, pass ${option('at', cut.at)}. ` +
+      'By the right clock, the series had already ended, so name no time to get its last state.',
+  );
 }
 
 function occursTwice({ series }: Catalog, at: Date, before: Located, after: Located | null): BackupFault {

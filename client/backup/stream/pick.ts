@@ -40,10 +40,11 @@ export function pickMoment(series: Folder, at?: At, options: PickOptions = {}): 
 async function pickWithin(attempts: number, series: Folder, at: At | undefined, options: PickOptions): Promise<Picked> {
   let catalog = await Catalog.of(series);
   if ((await catalog.isEmpty()) && options.run === undefined) return checked(await pickBackup(series, at), options);
-  let located = await locate(catalog, at, options.run);
+  const uptime = options.target?.options.uptime?.();
+  let located = await locate(catalog, at, options.run, uptime);
   if (located === null && at !== undefined && options.target !== undefined) {
     catalog = await afterHeartbeat(catalog, at, options.target, options);
-    located = await locate(catalog, at, options.run);
+    located = await locate(catalog, at, options.run, uptime);
   }
   const built = located && (await build(catalog, located, options));
   if (built instanceof Backup) return built;

@@ -5,6 +5,7 @@ import { unlessDamaged } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import { contentOf, textOf } from '../manifest.ts';
 import { readSealed, writeSealed } from '../segments.ts';
+import type { ClockSetting } from '../uptime.ts';
 import { streamName, type Header } from './files.ts';
 
 /** A state of one database. */
@@ -38,6 +39,8 @@ export interface RunStart {
   /** The run has the changes after this version. */
   readonly from: Version;
   readonly timeMs: number;
+  /** Of the database's clock when the run began. A slow response can only have raised it. */
+  readonly clock?: ClockSetting | undefined;
   /** The state at `from`. Without it, the run begins with a backup. */
   readonly parent: Link | null;
   /** Without a parent: the state that was restored, if nothing has changed between the restore and the backup. */

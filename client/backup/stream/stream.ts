@@ -15,7 +15,7 @@ import { hasCurrentKey, writeHeartbeat } from './runs.ts';
 import { reservedMs } from './standbys.ts';
 import { diskHeartbeatMs, StreamWriter, type WriterOptions } from './writer.ts';
 
-export interface StreamOptions extends ScheduleOptions, Omit<WriterOptions, 'series' | 'onNote' | 'fence'> {
+export interface StreamOptions extends ScheduleOptions, Omit<WriterOptions, 'series' | 'onNote' | 'fence' | 'uptime'> {
   readonly intervalMs: number;
   /** A scheduled backup is left out if nothing has changed. */
   readonly skipsIdle: boolean;
@@ -62,6 +62,7 @@ export class Stream {
     this.writer = new StreamWriter(cluster, run, lagMs, {
       ...options,
       series: () => job.target.folder(),
+      uptime: job.target.options.uptime,
       fence: job.target.lease?.fence,
       onNote: job.onNote,
     });

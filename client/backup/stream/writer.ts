@@ -11,6 +11,7 @@ import type { Folder } from '../folder.ts';
 import type { Row } from '../rows.ts';
 import { bytesOf } from '../segments.ts';
 import { inTurns } from '../timing.ts';
+import { settingAt, type Uptime } from '../uptime.ts';
 import type { Run } from './begin.ts';
 import { endOf } from './catalog.ts';
 import { gainsLead } from './clock-steps.ts';
@@ -26,6 +27,7 @@ export interface WriterOptions {
   readonly record: () => Promise<boolean>;
   /** Resolves if the writer still has the lock. */
   readonly fence?: (() => Promise<void>) | undefined;
+  readonly uptime?: (() => Uptime) | undefined;
   readonly onNote: (note: string) => void;
   readonly segmentBytes?: number;
   readonly chunkSegments?: number;
@@ -115,6 +117,7 @@ export class StreamWriter {
       const { segmentBytes: bytesMax = segmentBytesDefault } = this.#options;
       const [beganMs, before] = [this.#nowMs, this.#stored];
       const now = await this.#now();
+      this.#noteClock(this.#cluster.wallMsAt(now));
       const users = await this.#changedUsers();
       const upTo = Math.max(now, users?.version ?? 0);
       while (this.#fetched.to < upTo) {
@@ -147,6 +150,7 @@ export class StreamWriter {
         if (to === null) return;
         const end = { to, timeMs: this.#cluster.wallMsAt(to) };
         if (this.#isSetBack(end)) return;
+        this.#noteClock(end.timeMs);
         await this.#inTurn(() => {
           if (to > this.#fetched.to) this.#fetched = end;
           return Promise.resolve();
@@ -164,6 +168,11 @@ export class StreamWriter {
 
   get #nowMs(): number {
     return this.#cluster.calls.router.nowMs();
+  }
+
+  #noteClock(timeMs: number): void {
+    const clock = settingAt(this.#options.uptime?.(), timeMs);
+    if (clock !== undefined) this.#header = { ...this.#header, clock };
   }
 
   /** The clock catches up with the versions again, so only a file from before that shows a restore the step. */

@@ -13,6 +13,7 @@ async function story() {
   const { world, store, settle } = site;
   let [machine, value] = [await new Machine(site, 'm0').boot(3_600_000), 0];
   const moments = [];
+  let here;
   const steps = {
     write: () => settle(machine.db.set('a', ++value)).then(() => world.runFor(3_000)),
     /** A time for which the right answer is known. */
@@ -22,6 +23,8 @@ async function story() {
     stop: () => machine.close(),
     kill: () => machine.host.crash(),
     boot: () => machine.boot(3_600_000),
+    reboot: () => (machine.bootId += ' again'),
+    restoreHere: () => machine.boot(3_600_000).then(() => (here = machine.job.target)),
     open: () => settle(machine.open(options)),
     backup: () => settle(machine.continuous.stream.backUp()),
     replace: async (ms) => {
@@ -31,7 +34,9 @@ async function story() {
     },
   };
   const valueAt = (series, at, run?) =>
-    settle(pickMoment(series, at, { run }).then(async (found) => (await entriesIn(found.rows()))[0].value));
+    settle(
+      pickMoment(series, at, { run, target: here }).then(async (found) => (await entriesIn(found.rows()))[0].value),
+    );
   /** For each mark, whether a restore is right or refused. A copy on a disk has none of the store's times. */
   const outcomes = async (series, aheadMs) => {
     const found = [];
@@ -129,6 +134,26 @@ it.each([
     'refused',
   ],
   [
+    'before a long stop',
+    `${fastRun} wait:5000 mark wait:70000 mark boot open write mark stop`,
+    'right right right right',
+    'right refused right right',
+  ],
+  [
+    'after a kill, and before a long stop',
+    'write open jump:60000 write kill jump:-60000 wait:5000 mark wait:70000 boot open write stop',
+    'right',
+    'refused',
+  ],
+  [
+    'before writes without a backup, and a long stop',
+    `${fastRun} wait:50000 boot wait:12000 write mark stop wait:70000 boot open write stop`,
+    'right refused',
+    'right refused',
+  ],
+  ['before a reboot', `${fastRun} reboot boot open write mark write stop`, 'right right', 'right refused'],
+  ['after the last run', `${fastRun} wait:5000 mark wait:70000 restoreHere`, 'right refused', 'right refused'],
+  [
     'wrongly, and then corrected',
     'write open write mark write jump:-30000 write wait:30000 write jump:30000 write mark write stop',
     'right right',
@@ -138,10 +163,14 @@ it.each([
   expect(await (await story()).play(text)).toEqual({ onS3, onDisk });
 });
 
-it('only the store reveals a correction that is followed by a long pause', async () => {
+it('only the store reveals a correction that is followed by a long pause and a reboot', async () => {
   const text =
-    'write open stop jump:20000 boot open write stop jump:-20000 wait:5000 mark wait:30000 boot open write stop';
+    'write open stop jump:20000 boot open write stop jump:-20000 wait:5000 mark wait:30000 reboot boot open write stop';
   expect(await (await story()).play(text)).toMatchObject({ onS3: 'refused' });
+});
+
+it('the store reveals to any machine that the last run was fast', async () => {
+  expect(await (await story()).play(`${fastRun} wait:5000 mark`)).toMatchObject({ onS3: 'right refused' });
 });
 
 it('a clock that is always fast keeps its own times', async () => {

@@ -32,6 +32,8 @@ export class Machine {
   readonly name: string;
   readonly host: Host;
   readonly messages: string[] = [];
+  /** Of the operating system. `boot` starts only the application. */
+  bootId: string;
   db: Database;
   raw: RawCluster;
   job: Job;
@@ -45,7 +47,7 @@ export class Machine {
 
   constructor(site: Site, name: string) {
     this.#site = site;
-    this.name = name;
+    this.name = this.bootId = name;
     this.host = site.world.addHost(name, { usesPromises: true, skewMs: startMs });
   }
 
@@ -82,7 +84,8 @@ export class Machine {
       else if (!this.#leases.has(id) || this.#leases.get(id) === runtime) return null;
       return async (isEntryGone) => void (isEntryGone ? this.#leases.delete(id) : this.#leases.set(id, null));
     };
-    const options = { signal, unencrypted: true, timing: runtime, lockWriter, encryption: () => undefined };
+    const uptime = () => ({ boot: this.bootId, ms: store.nowMs, wallMs: runtime.clock.wallMs() });
+    const options = { signal, unencrypted: true, timing: runtime, uptime, lockWriter, encryption: () => undefined };
     return {
       target: new Target('', { bucket: store.bucketFor(name, runtime), prefix }, options),
       connect: (signal, work) => work(this.raw.until(signal), () => {}),
