@@ -3,7 +3,8 @@
  * transaction is made to read current rows, or may run only if the snapshot is still current for it. An ORM's own nested transactions are
  * not affected, because they share a snapshot anyway.
  */
-import { IndirectUse, type Definition } from './indirect-use.ts';
+import { IndirectUse, type Definition, type Effect } from './indirect-use.ts';
+import { checkLimitMs, type Query } from './spare-reads.ts';
 import type { Guard } from './sql-driver.ts';
 import type { Traits } from './statement-traits.ts';
 
@@ -22,10 +23,16 @@ const warned = new WeakSet<object>();
 /** A program that works on a quiet test server may fail under load. */
 function warnOnce(host: SnapshotHost): void {
   const risk =
-    'A nested transaction expects a new snapshot, so it can fail if others keep committing after the first query.';
+    'A nested transaction expects a new snapshot, so it can fail if others change its rows after the first query.';
   if (!warned.has(host.owner)) host.warn(`${risk} ${advice}`);
   warned.add(host.owner);
 }
+
+/**
+ * Of the rows that a statement can use. `contended`: a concurrent transaction has written one, as in a serialization failure.
+ * `outdated`: the snapshot lacks a later row, or that cannot be ruled out.
+ */
+export type RowState = 'current' | 'contended' | 'outdated';
 
 export interface SnapshotHost {
   /** The application accepts one snapshot for the whole branch. */
@@ -35,6 +42,8 @@ export interface SnapshotHost {
   takesSnapshot(text: string): boolean;
   /** Whether no other transaction has committed since the snapshot. Undefined if the server cannot tell. */
   isSnapshotCurrent(): Promise<boolean | undefined>;
+  /** `reads`: the statement's effects that use the snapshot. Their tables are known. */
+  stateOfRows(query: Query, reads: readonly Effect[], limitMs: number): Promise<RowState>;
   /** What the branches of one participant share. */
   readonly owner: object;
   warn(message: string): void;
@@ -70,7 +79,7 @@ export class FreshReads {
    * `isUnchanged`: whether later commits have left the statement's result as it is.
    */
   async withoutSnapshot(
-    text: string,
+    { text, values }: Query,
     traits: Traits,
     onCurrent: () => void,
     isUnchanged: () => Promise<boolean>,
@@ -80,9 +89,11 @@ export class FreshReads {
     if (host.asCurrentRead !== undefined && !isQuery && !traits.words.startsWith('call')) return text;
     const effects = await this.#indirect.load([traits]);
     const pattern = host.asCurrentRead === undefined ? usesRows : /\bselect\b/;
-    const reads = effects.filter((effect) =>
-      effect.tables === null ? effect !== traits : effect.tables.length > 0 && pattern.test(effect.words),
-    );
+    const reads = effects
+      .filter(({ isCascade }) => isCascade !== true)
+      .filter((effect) =>
+        effect.tables === null ? effect !== traits : effect.tables.length > 0 && pattern.test(effect.words),
+      );
     if (reads.length === 0) return text;
     const current = reads.some(({ isInCode }) => isInCode) ? undefined : host.asCurrentRead?.(text);
     if (current !== undefined) return current;
@@ -93,7 +104,11 @@ export class FreshReads {
       return text;
     }
     if (await isUnchanged()) return text;
-    if (isCurrent === false) this.#guard.retryAtFirst?.(problem, advice);
+    const isKnown = reads.every(({ tables }) => tables !== null) && !/\bexecute\b/.test(traits.words);
+    const state = isKnown ? await host.stateOfRows({ text, values }, reads, checkLimitMs(this.#guard)) : 'outdated';
+    if (state === 'current') return host.asCurrentRead?.(text) ?? text;
+    if (state === 'contended') this.#guard.retry?.(problem, advice);
+    if (isKnown || isCurrent === false) this.#guard.retryAtFirst?.(problem, advice);
     throw this.#guard.refuse(problem, advice);
   }
 }

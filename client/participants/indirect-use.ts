@@ -13,6 +13,8 @@ export type Definition = readonly [name: string, type: 'view' | 'code' | 'trigge
 export interface Effect extends Traits {
   /** A locking clause of the statement does not reach it. */
   readonly isInCode?: boolean;
+  /** The server applies it to current rows, or fails. */
+  readonly isCascade?: boolean;
   /** The definition, unless it is the statement itself. */
   readonly sql?: string | null;
 }
@@ -64,7 +66,7 @@ export class IndirectUse {
     // The loop also visits the effects that it adds.
     for (const effect of effects)
       for (const name of namesIn(effect)) {
-        const use = `${name} ${effect.kind} ${effect.isInCode}`;
+        const use = `${name} ${effect.kind} ${effect.isInCode} ${effect.isCascade}`;
         if (seen.has(use)) continue;
         seen.add(use);
         const definitions = this.#definitions.get(name);
@@ -81,5 +83,5 @@ function effectOf([, type, sql]: Definition, cause: Effect): Effect | undefined 
   const { kind, tables, words } = traitsOf(sql ?? '');
   const isDynamic = sql === null || /\bexecute\b/.test(words);
   const own = { sql, words, tables: isDynamic ? null : (tables ?? []) };
-  return type === 'view' ? { ...cause, ...own } : { kind, ...own, isInCode: true };
+  return type === 'view' ? { ...cause, ...own } : { kind, ...own, isInCode: true, isCascade: type === 'cascade' };
 }

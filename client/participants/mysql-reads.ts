@@ -57,6 +57,11 @@ export function withLocks(text: string, clause: string): string | undefined {
   return result + text.slice(copied);
 }
 
+/** Selects the tables and views with these names, in the current database and in `schemas`. Both are lists of literals. */
+export const selectTables = (names: string, schemas: string): string => `
+  SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE FROM information_schema.TABLES
+  WHERE (TABLE_SCHEMA = DATABASE() OR LOWER(TABLE_SCHEMA) IN (${schemas})) AND LOWER(TABLE_NAME) IN (${names})`;
+
 /** Selects the `Definition`s of these names, which are a list of literals. For those of writes, MariaDB opens every table. */
 export function selectDefinitions(names: string, hasWrites: boolean): string {
   const where = (schema: string, name: string): string =>

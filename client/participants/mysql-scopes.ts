@@ -1,7 +1,9 @@
 /** What nested transactions need of MySQL and MariaDB. */
+import { isDeepStrictEqual } from 'node:util';
 import type { PoolConnection, TypeCast } from 'mysql2/promise';
-import type { Definition } from './indirect-use.ts';
-import { selectDefinitions, takesSnapshot, withoutComments, withLocks } from './mysql-reads.ts';
+import type { RowState } from './fresh-reads.ts';
+import type { Definition, Effect } from './indirect-use.ts';
+import { selectDefinitions, selectTables, takesSnapshot, withoutComments, withLocks } from './mysql-reads.ts';
 import type { SavepointHost, Scope, Statement } from './savepoints.ts';
 import type { Query } from './spare-reads.ts';
 import { isWriting, traitsOf } from './statement-traits.ts';
@@ -31,12 +33,21 @@ export async function rowsIn<Row = string[]>(connection: PoolConnection, sql: st
   return rows as Row[];
 }
 
+async function bytesIn(connection: PoolConnection, { text, values }: Query, timeout?: number): Promise<unknown[]> {
+  const typeCast: TypeCast = (field) => field.buffer()?.toString('hex');
+  const options = { sql: text, rowsAsArray: true, nestTables: false, typeCast, ...(timeout && { timeout }) };
+  return (await connection.query(options, values as never))[0] as unknown[];
+}
+
+/** A larger table is not worth locking. */
+const comparedRowsMax = 1_000;
 /** A statement that does nothing else. */
 const loneRelease = /^(?:select|do)\s+release_lock\s*\((?:[^()]|\([^()]*\))*\)(?:\s+(?:as\s+)?\w+)?[\s;]*$/;
 /** Reading the counter costs a round trip, so the branches of a participant do it only after one of them has needed it. */
 const needsCounter = new WeakSet<object>();
-/** By participant, the queries whose table a branch has changed afterwards. With a shared lock, two such branches would deadlock. */
+/** By participant, the queries whose shared lock was followed by a deadlock in a write to their table. */
 const precedeWrites = new WeakMap<object, Set<string>>();
+const deadlock = 1213;
 const rememberedQueriesMax = 1_000;
 
 export class MysqlScopes implements SavepointHost<unknown[]> {
@@ -65,7 +76,6 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
 
   async before({ text }: Statement<unknown>): Promise<string> {
     this.#hasWork = true;
-    if (this.#sharedReads.size > 0) this.#noteWrite(text);
     if (this.#hasSnapshot || !takesSnapshot(text)) return text;
     this.#hasSnapshot = true;
     if (needsCounter.has(this.owner)) this.#counterAtSnapshot = await this.#readCounter();
@@ -80,7 +90,8 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     return withLocks(text, 'LOCK IN SHARE MODE');
   }
 
-  #noteWrite(text: string): void {
+  onError(text: string, error: unknown): void {
+    if ((error as { errno?: unknown }).errno !== deadlock) return;
     const traits = traitsOf(text);
     if (!isWriting(traits)) return;
     const known = precedeWrites.get(this.owner) ?? new Set();
@@ -89,19 +100,51 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     precedeWrites.set(this.owner, known);
   }
 
-  async rowsOf({ text, values }: Query, spareLimitMs?: number): Promise<unknown> {
-    const read = async (connection: PoolConnection, timeout?: number): Promise<unknown> => {
-      const typeCast: TypeCast = (field) => field.buffer()?.toString('hex');
-      const options = { sql: text, rowsAsArray: true, nestTables: false, typeCast, ...(timeout && { timeout }) };
-      return (await connection.query(options, values as never))[0];
-    };
-    if (spareLimitMs === undefined) return read(this.#connection);
+  rowsOf(query: Query, spareLimitMs?: number): Promise<unknown> {
+    return spareLimitMs === undefined
+      ? bytesIn(this.#connection, query)
+      : this.#onSpare(query, 'READ COMMITTED', spareLimitMs);
+  }
+
+  /** At this level, every read needs a lock, also in functions and views. */
+  unwrittenRowsOf(query: Query, limitMs: number): Promise<unknown> {
+    return this.#onSpare(query, 'SERIALIZABLE', limitMs);
+  }
+
+  /** Reads the tables that the query's locking clause does not reach, once from the snapshot and once with that clause. */
+  async stateOfRows(query: Query, reads: readonly Effect[]): Promise<RowState> {
+    const connection = this.#connection;
+    const code = reads.filter(({ isInCode }) => isInCode);
+    const named = code.flatMap(({ tables }) => tables ?? []);
+    if (code.length === 0) return 'outdated';
+    const wordsOf = (all: readonly Effect[]): string =>
+      connection.escape(all.flatMap(({ words }) => words.split(/[^\p{L}\w$]+/u)));
+    const tables = await rowsIn(connection, selectTables(wordsOf(code), wordsOf([traitsOf(query.text), ...reads])));
+    // A function may use tables that this user cannot see.
+    if (!named.every((name) => tables.some(([, table]) => table?.toLowerCase() === name))) return 'outdated';
+    for (const [schema = '', table = '', type] of tables) {
+      if (type === 'VIEW' && named.includes(table.toLowerCase())) continue;
+      if (type === 'VIEW') return 'outdated';
+      const text = `SELECT * FROM ${connection.escapeId(`${schema}.${table}`)} LIMIT ${comparedRowsMax + 1}`;
+      const seen = await bytesIn(connection, { text });
+      if (seen.length > comparedRowsMax) return 'outdated';
+      if (!isDeepStrictEqual(seen, await bytesIn(connection, { text: `${text} LOCK IN SHARE MODE` })))
+        return 'outdated';
+    }
+    return 'current';
+  }
+
+  async #onSpare(query: Query, level: string, limitMs: number): Promise<unknown> {
     const spare = await this.#branch.spare();
     try {
-      await spare.query('SET TRANSACTION ISOLATION LEVEL READ COMMITTED');
+      await spare.query(
+        "SET @dtp_spare_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = IF(VERSION() LIKE '%MariaDB%', 0, 1)",
+      );
+      await spare.query(`SET TRANSACTION ISOLATION LEVEL ${level}`);
       await spare.query('START TRANSACTION READ ONLY');
-      const rows = await read(spare, spareLimitMs);
+      const rows = await bytesIn(spare, query, limitMs);
       await spare.query('ROLLBACK');
+      await spare.query('SET innodb_lock_wait_timeout = @dtp_spare_wait');
       spare.release();
       return rows;
     } catch (error) {

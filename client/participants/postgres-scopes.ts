@@ -1,6 +1,7 @@
 /** What a COMMIT does in PostgreSQL and the release of a savepoint does not: it checks deferred constraints, and ends local settings. */
 import type pg from 'pg';
-import type { Definition } from './indirect-use.ts';
+import type { RowState } from './fresh-reads.ts';
+import type { Definition, Effect } from './indirect-use.ts';
 import type { LocalSettings } from './orm-nesting.ts';
 import { ComputedSettings } from './postgres-computed-settings.ts';
 import {
@@ -10,8 +11,10 @@ import {
   type Setters,
   type SettingsHost,
 } from './postgres-local-settings.ts';
+import { textRows } from './postgres-scans.ts';
 import type { PostgresStart } from './postgres-start.ts';
 import { leadOf, takesSnapshot } from './postgres-statements.ts';
+import { PostgresVersions } from './postgres-versions.ts';
 import { transactionFailed, type SavepointHost, type Scope, type Statement } from './savepoints.ts';
 import type { Query } from './spare-reads.ts';
 import type { Guard } from './sql-driver.ts';
@@ -34,15 +37,6 @@ const selectConstraints = `
     has_schema_privilege(connamespace, 'USAGE') AND NOT EXISTS (SELECT FROM pg_catalog.pg_constraint twin
       WHERE twin.conname = c.conname AND twin.connamespace = c.connamespace AND NOT twin.condeferred)))::text AS constraints
   FROM pg_catalog.pg_constraint c WHERE condeferrable AND NOT pg_is_other_temp_schema(connamespace)`;
-/** Asks for the status of each transaction that the snapshot hides. The first ID that is not assigned yet raises an error. */
-const compareSnapshot = `
-  DO $$ DECLARE id bigint := txid_snapshot_xmax(txid_current_snapshot()); is_current boolean; BEGIN
-    is_current := NOT EXISTS (SELECT FROM txid_snapshot_xip(txid_current_snapshot()) AS running WHERE txid_status(running) = 'committed');
-    BEGIN
-      WHILE is_current LOOP is_current := txid_status(id) IS DISTINCT FROM 'committed'; id := id + 1; END LOOP;
-    EXCEPTION WHEN invalid_parameter_value THEN NULL; END;
-    PERFORM set_config('dtp.is_current', is_current::text, true);
-  END $$; SELECT current_setting('dtp.is_current') AS answer`;
 /** The session has these locks, so this does not wait. */
 const keepAdvisoryLocks = `
   SELECT CASE WHEN objsubid = 1 AND is_shared THEN pg_try_advisory_xact_lock_shared(key)
@@ -82,6 +76,7 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
   readonly #client: pg.PoolClient;
   readonly #start: PostgresStart | undefined;
   readonly #spare: ScopeOptions['spare'];
+  readonly #versions: PostgresVersions;
   readonly #settingsHost: SettingsHost;
   #setters: Setters | undefined;
   #constraintCheck: string[] | undefined;
@@ -98,6 +93,7 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     this.#client = client;
     this.#start = start;
     this.#spare = spare;
+    this.#versions = new PostgresVersions(client, (limitMs, work) => this.#onSpare(limitMs, work));
     this.owner = owner;
     this.#settingsHost = {
       client,
@@ -121,23 +117,33 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
   }
 
   async isSnapshotCurrent(): Promise<boolean> {
-    const results: unknown = await this.#client.query(compareSnapshot);
-    return (results as pg.QueryResult[])[1]?.rows[0].answer === 'true';
+    return (await this.#versions.commits()).hidden === null;
   }
 
-  async rowsOf({ text, values }: Query, spareLimitMs?: number): Promise<unknown> {
-    const query = { text, values: values as unknown[], rowMode: 'array', types: { getTypeParser: () => String } };
-    const read = async (client: pg.PoolClient): Promise<unknown> => (await client.query(query as pg.QueryConfig)).rows;
-    if (spareLimitMs === undefined) return read(this.#client);
+  stateOfRows(query: Query, reads: readonly Effect[], limitMs: number): Promise<RowState> {
+    return this.#versions.stateOf(query, reads, limitMs);
+  }
+
+  isUntouched(query: Query, reads: readonly Effect[], writes: readonly Query[], limitMs: number): Promise<boolean> {
+    return this.#versions.isUntouched(query, reads, writes, limitMs);
+  }
+
+  rowsOf({ text, values }: Query, spareLimitMs?: number): Promise<unknown> {
+    const read = (client: pg.PoolClient): Promise<unknown> => textRows(client, text, values);
+    return spareLimitMs === undefined ? read(this.#client) : this.#onSpare(spareLimitMs, read);
+  }
+
+  async #onSpare<T>(limitMs: number, work: (spare: pg.PoolClient) => Promise<T>): Promise<T> {
     const spare = await this.#spare?.();
-    if (spare === undefined) return undefined;
+    if (spare === undefined) throw new Error('there is no spare connection');
     // Without a listener, a lost socket would end the process.
     const ignore = (): void => {};
     spare.on('error', ignore);
     try {
       // The branch itself may have locked the table.
-      await spare.query(`BEGIN READ ONLY; SET LOCAL lock_timeout = 100; SET LOCAL statement_timeout = ${spareLimitMs}`);
-      return await read(spare);
+      const limits = `SET LOCAL lock_timeout = 100; SET LOCAL statement_timeout = ${limitMs}`;
+      await spare.query(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ${limits}`);
+      return await work(spare);
     } finally {
       const isBroken = await spare.query('ROLLBACK').then(() => false, Boolean);
       spare.release(isBroken);

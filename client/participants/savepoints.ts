@@ -11,7 +11,7 @@ import { IndirectUse, shapeOf } from './indirect-use.ts';
 import type { OrmNested } from './lender.ts';
 import { enclosingLevels, OrmNesting, runInLevel, untrack, type Level, type LocalSettings } from './orm-nesting.ts';
 import { SessionLocks, type LockHost } from './session-locks.ts';
-import { SpareReads, type SpareHost } from './spare-reads.ts';
+import { SpareReads, writesMax, type OpenWork, type SpareHost } from './spare-reads.ts';
 import type { Guard } from './sql-driver.ts';
 import { conflicts, harmless, isSavepointCommand, isUnaffected, isWriting } from './statement-traits.ts';
 import { traitsOf, withoutAssumedTables, type Traits } from './statement-traits.ts';
@@ -64,6 +64,7 @@ export interface SavepointHost<Result> extends SnapshotHost, LockHost, SpareHost
   resultOf(command: string): Result;
   /** It sees each statement first, and may refuse it. Resolves to the text to send. */
   before(statement: Statement<unknown>, isNested: boolean): Promise<string>;
+  onError?(text: string, error: unknown): void;
   /** The start of a nested statement that must run before any query of the client's own, if there is one. */
   leadOf?(text: string): Statement<Result> | undefined;
 }
@@ -84,9 +85,7 @@ export interface Borrower {
   hasFailedCommit?: boolean;
 }
 
-interface Nested extends Modes {
-  /** One of each shape. */
-  readonly statements: Map<string, Traits>;
+interface Nested extends Modes, OpenWork {
   /** From its first statement on. */
   scope?: Scope;
   isOpen: boolean;
@@ -333,7 +332,14 @@ export class Savepoints<Result> {
 
   /** `isConcurrent`: a statement of the same borrower was running, so this transaction is beside its others and not inside them. */
   #begin(borrower: Borrower, wanted: Modes, isConcurrent: boolean): void {
-    borrower.open.push({ ...borrower.modes, ...wanted, statements: new Map(), isOpen: true, isMixed: false });
+    borrower.open.push({
+      ...borrower.modes,
+      ...wanted,
+      statements: new Map(),
+      writes: [],
+      isOpen: true,
+      isMixed: false,
+    });
     if (isConcurrent && borrower.open.length > 1) for (const nested of borrower.open) nested.isMixed = true;
     borrower.modes = {};
     borrower.hasFailedCommit = false;
@@ -354,7 +360,7 @@ export class Savepoints<Result> {
       const lead = isNested ? this.#host.leadOf?.(text) : undefined;
       if (lead !== undefined) await this.#send(callOf(borrower, lead, enclosing));
       await this.#checkOrder(call, own);
-      for (const nested of own) await this.#enter(nested, traits(), enclosing);
+      for (const nested of own) await this.#enter(nested, call);
       const wanted = innermost ?? borrower.modes;
       if (wanted.isReadOnly === true && isWriting(traits()))
         throw this.#guard.refuse('a read-only transaction tried to write.', 'Remove the write, or the option.');
@@ -364,7 +370,8 @@ export class Savepoints<Result> {
         level === undefined || hasSnapshot(level) ? outermost?.hasOldSnapshot : this.#reads.isOld(this.#level);
       const onCurrent = (): void => void (outermost && (outermost.hasOldSnapshot = false));
       const isUnchanged = (): Promise<boolean> => this.#spare.agree(statement, traits());
-      if (isStale === true) text = await this.#reads.withoutSnapshot(text, traits(), onCurrent, isUnchanged);
+      if (isStale === true)
+        text = await this.#reads.withoutSnapshot({ text, values: statement.values }, traits(), onCurrent, isUnchanged);
       await innermost?.scope?.prepareFor?.(statement);
       await this.#orms.innermost?.settings?.prepareFor(statement);
       this.#reads.note(text);
@@ -374,15 +381,17 @@ export class Savepoints<Result> {
       const place = { isNested, mayRelease: outermost?.followsGuardedWrite === false };
       return await (statement.isOfOrm ? send() : this.#locks.around(statement, traits, place, send));
     } catch (error) {
+      this.#host.onError?.(statement.text, error);
       // In PostgreSQL, it has aborted their savepoints too.
       for (const other of others) other.isMixed = true;
       throw error;
     }
   }
 
-  async #enter(nested: Nested, traits: Traits, enclosing: ReadonlySet<Level>): Promise<void> {
+  async #enter(nested: Nested, call: Call<Result>): Promise<void> {
+    const [{ text, values }, traits] = [call.statement, call.traits()];
     if (nested.scope === undefined) {
-      this.#orms.overtake(enclosing);
+      this.#orms.overtake(call.enclosing);
       this.#level = await this.#host.isolation();
       nested.hasOldSnapshot = this.#reads.isOld(this.#level);
       nested.followsGuardedWrite = this.#locks.isGuarding;
@@ -391,6 +400,9 @@ export class Savepoints<Result> {
     }
     if (nested.isMixed && /\brollback\b/.test(traits.words)) throw this.#refuseRollback();
     nested.statements.set(shapeOf(traits), traits);
+    // A loop may fill one array again for each statement.
+    if (traits.kind === 'write' && !isSavepointCommand(text) && nested.writes.length < writesMax)
+      nested.writes.push({ text, values: Array.isArray(values) ? values.slice() : values });
   }
 
   async #end(borrower: Borrower, commits: boolean, statement: Statement<Result>): Promise<Result> {

@@ -108,7 +108,10 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   }
 
   retryAtFirst(problem: string, advice: string): void {
-    if ((this.#context.attempt ?? Infinity) >= attemptsBeforeRefusal) return;
+    if ((this.#context.attempt ?? Infinity) < attemptsBeforeRefusal) this.retry(problem, advice);
+  }
+
+  retry(problem: string, advice: string): never {
     const error = participantError('conflict', this.#participant, problem, advice);
     this.#context.retry(error);
     throw error;

@@ -76,6 +76,8 @@ export interface Guard {
   refuse(problem: string, advice: string, cause?: unknown): DtpError;
   /** In the first few attempts, throws and makes the function run again. It is for a problem that another run may not have. */
   retryAtFirst?(problem: string, advice: string): void;
+  /** The same in any attempt, as after a conflict. */
+  retry?(problem: string, advice: string): never;
   /** Called when the work ends. It throws if the branch must not commit. */
   checkEnd?: () => void;
 }

@@ -47,6 +47,24 @@ const readDespiteNews = (query) => async (orm, on) => {
   return orm.nest(on, (inner) => orm.query(inner, query));
 };
 
+/** The same for a write. Another connection also changes a row of its table that it does not select. */
+const writeDespiteNews = (write) => async (orm, on) => {
+  await orm.elsewhere('UPDATE accounts SET n = n + 1 WHERE id = 90');
+  return orm.nest(on, async (inner) => {
+    await orm.query(inner, write);
+    return orm.query(inner, 'SELECT id, n FROM accounts WHERE id < 30 ORDER BY id');
+  });
+};
+
+/** Another connection changes a row that the write of a new transaction must find, or must leave alone. */
+const writeAfter = (change) => async (orm, on) => {
+  const id = ++newsCount;
+  await orm.elsewhere(`INSERT INTO news VALUES ('${id}', 0); ${change} WHERE id = '${id}'`);
+  return orm.nest(on, async (inner) => {
+    await orm.query(inner, `UPDATE counter SET n = n + (SELECT count(*) FROM bulletin WHERE id = '${id}' AND n = 0)`);
+  });
+};
+
 /** Each gets the ORM, the object to use, a unique ID, and the outermost object. What it returns is compared. */
 export const steps = {
   insert: (orm, on, id) => orm.insert(on, id).then(() => {}),
@@ -71,6 +89,18 @@ export const steps = {
   busyTable: readDespiteNews('SELECT n FROM counter'),
   busyFunction: readDespiteNews('SELECT census() AS n FROM counter'),
   busyGroups: readDespiteNews("SELECT n FROM digest WHERE id = 'none'"),
+  busyCount: readDespiteNews('SELECT count(*) AS n FROM writers'),
+  busyUpdate: writeDespiteNews('UPDATE accounts SET n = n + 1 WHERE id = 10'),
+  busyDelete: writeDespiteNews('DELETE FROM accounts WHERE id = 20 AND abs(n) >= 0'),
+  busyLock: writeDespiteNews('SELECT n FROM accounts WHERE id = 10 FOR UPDATE'),
+  writeAfterNews: writeAfter('UPDATE news SET n = 0'),
+  writeAfterOtherNews: writeAfter('UPDATE news SET n = 1'),
+  deposit: (orm, on) => orm.query(on, 'UPDATE accounts SET n = n + 5 WHERE id = 10').then(() => {}),
+  insertBook: (orm, on, id) => orm.query(on, `INSERT INTO books (id) VALUES ('${id}')`).then(() => {}),
+  otherAccountBeside: (orm, on) =>
+    orm.nest(on, (inner) =>
+      steps.deposit(orm, inner).then(() => orm.query(on, 'SELECT n FROM accounts WHERE id = 30')),
+    ),
   /** A transaction awaits queries on the outer object, for other rows of the table that it has written. */
   otherRowsBeside: (orm, on, id) =>
     orm.nest(on, async (inner) => {
@@ -146,16 +176,18 @@ function programs(name, dialect) {
 /** Programs with views, functions, triggers and session locks. Some are refused, which would hide the rest of a longer program. */
 const indirectPrograms = fc.tuple(
   fc.constantFrom([], 'insert', 'count', 'readNews'),
-  fc.constantFrom(...Object.keys(steps).filter((step) => /^readNewsIn|Beside$|Lock$/.test(step))),
+  fc.constantFrom(...Object.keys(steps).filter((step) => /^readNewsIn|^writeAfter|Beside$|Lock$/.test(step))),
 );
 
-/**
- * Reads that neither the commits of others nor an open transaction affect. None follows a finished write of the branch to its table:
- * a spare connection cannot check that case, so it is refused although 0.4.0 often runs it (docs/participants.md).
- */
-const unaffectedReads = fc.shuffledSubarray(['count', 'busyTable', 'busyFunction', 'busyGroups', 'otherRowsBeside'], {
-  minLength: 2,
-});
+/** Statements that neither the commits of others nor an open transaction affect, mixed with writes to their tables. */
+export const unaffectedSteps = [
+  'count',
+  'insert',
+  'deposit',
+  'insertBook',
+  ...Object.keys(steps).filter((step) => /^busy|^other/.test(step)),
+];
+const unaffectedPrograms = fc.array(fc.constantFrom(...unaffectedSteps), { minLength: 3, maxLength: 8, size: 'max' });
 
 const settingOf = {
   setLocal: 'app.tenant',
@@ -257,7 +289,7 @@ export function compareWithReferences(setUp, seeds: readonly number[], modes) {
     for (const seed of seeds) {
       if (await run(programs(name, dialect), options.prepare === false ? -seed : seed)) finished++;
       if (seed % 3 === 0) await run(indirectPrograms, 1_000 * seed + name.charCodeAt(1));
-      if (seed % 3 === 1 && poolUsers.includes(name)) await run(unaffectedReads, 1_000 * seed + name.charCodeAt(1));
+      if (seed % 3 === 1 && poolUsers.includes(name)) await run(unaffectedPrograms, 1_000 * seed + name.charCodeAt(1));
     }
     // Programs that fail in both places compare little.
     expect(finished).toBeGreaterThanOrEqual(seeds.length / 4);

@@ -12,6 +12,7 @@ const tables = `
   CREATE TABLE authors (id varchar(64) PRIMARY KEY, n int NOT NULL DEFAULT 0);
   CREATE TABLE books (id varchar(64) PRIMARY KEY, "authorId" varchar(64));
   CREATE TABLE counter (n int); CREATE TABLE news (id varchar(64) PRIMARY KEY, n int);
+  CREATE TABLE accounts (id int PRIMARY KEY, n int DEFAULT 0);
   CREATE VIEW writers AS SELECT * FROM authors; CREATE VIEW bulletin AS SELECT * FROM news;
   CREATE VIEW digest AS SELECT id, count(*) AS n FROM bulletin GROUP BY id; CREATE TABLE applications (id varchar(64))`;
 const mysqlOnly = `
@@ -76,7 +77,8 @@ export function useOrms() {
     const prizes = dialect === 'postgres' ? 'DELETE FROM prizes;' : '';
     const reset = () =>
       elsewhere(
-        `${prizes} DELETE FROM books; DELETE FROM authors; DELETE FROM counter; INSERT INTO counter VALUES (0)`,
+        `${prizes} DELETE FROM books; DELETE FROM authors; DELETE FROM counter; INSERT INTO counter VALUES (0);
+        DELETE FROM accounts; INSERT INTO accounts (id) VALUES (10), (20), (30), (40), (90)`,
       );
     const ids = async () => (await elsewhere('SELECT id FROM authors')).map(({ id }) => id).sort();
     const joined = (work) =>

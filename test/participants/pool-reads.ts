@@ -1,13 +1,15 @@
 /** Tests of the reads of Drizzle and Kysely. They share the servers of differential.integration.test.ts. */
 import { describe, expect, it } from 'vitest';
-import { cases, expectReference, steps, textOf } from './differential.ts';
+import { cases, expectReference, gate, steps, textOf, unaffectedSteps } from './differential.ts';
 import { poolUsers } from './orms.ts';
+
+const repeatable = { isolation: 'repeatable read' };
 
 export function testPoolReads(setUp, modes) {
   describe.each(cases(modes).filter(([name]) => poolUsers.includes(name)))('%s on %s %j', (name, dialect, options) => {
-    it('runs reads that neither the commits of others nor an open transaction affect', async () => {
+    it('runs statements that neither the commits of others nor an open transaction affect', async () => {
       const orm = await setUp(name, dialect, options);
-      const program = ['count', 'busyTable', 'busyFunction', 'busyGroups', 'otherRowsBeside', 'insert', 'busyTable'];
+      const program = [...unaffectedSteps, 'writeAfterOtherNews'];
       expect(await expectReference(orm, program)).toBe(true);
     });
 
@@ -26,20 +28,96 @@ export function testPoolReads(setUp, modes) {
     });
   });
 
-  it('a read that preceded an update on MariaDB locks its rows for the update from then on', async () => {
+  testRowChecks(setUp);
+}
+
+function testRowChecks(setUp) {
+  it('a nested write that would miss a later row is refused', async () => {
+    const orm = await setUp('Kysely', 'postgres', repeatable);
+    expect(await expectReference(orm, ['count', 'writeAfterNews'])).toBe(false);
+  });
+
+  it.each([
+    ['DELETE FROM accounts WHERE id = 20', 'SELECT sum(n + 1) AS n FROM accounts WHERE id < 30', 6],
+    ['UPDATE accounts SET id = 21 WHERE id = 90', 'SELECT count(*) AS n FROM accounts "a b" WHERE id < 30', 3],
+    ['UPDATE accounts SET n = 1 WHERE id = 20', 'SELECT count(*) AS n FROM accounts WHERE n = 0 OR id = 10', 4],
+    [
+      'UPDATE accounts SET n = 7 WHERE id = 90',
+      'SELECT b.n FROM accounts a, accounts b WHERE a.id = 10 AND b.id = a.id * 9',
+      7,
+    ],
+    [
+      "INSERT INTO authors VALUES (') AND (')",
+      "UPDATE authors SET n = 3 WHERE id = ') AND (' AND n = 0 RETURNING n",
+      3,
+    ],
+    ["INSERT INTO authors VALUES ('a')", 'UPDATE accounts SET n = census() WHERE id = 10 RETURNING n', 1],
+    [
+      "INSERT INTO authors VALUES ('a')",
+      'UPDATE counter SET n = n + 1; SELECT max(counter.n) AS n FROM counter, authors',
+      1,
+    ],
+  ])('the function runs again if its snapshot lacks %s before %s', async (change, text, expected) => {
+    const orm = await setUp('Kysely', 'postgres', repeatable);
+    let runs = 0;
+    const results = await orm.joined(async (on, sql) => {
+      await steps.deposit(orm, on);
+      await orm.elsewhere(
+        ++runs === 1 ? `BEGIN; SAVEPOINT a; ${change}; COMMIT` : 'INSERT INTO books VALUES (random())',
+      );
+      await sql.query('BEGIN');
+      const result = await sql.query(text);
+      return sql.query('COMMIT').then(() => [result].flat());
+    });
+    expect([Number(results.at(-1).rows[0].n), runs]).toEqual([expected, 2]);
+  });
+
+  it('contention for a row is a conflict, however often it happens', async () => {
+    const orm = await setUp('Drizzle', 'postgres', repeatable);
+    let runs = 0;
+    await orm.joined(async (on) => {
+      await steps.count(orm, on);
+      if (++runs < 10) await orm.elsewhere('UPDATE counter SET n = n + 1');
+      await orm.nest(on, (inner) => steps.increment(orm, inner));
+    });
+    expect(await orm.elsewhere('SELECT n FROM counter')).toEqual([{ n: 10 }]);
+  });
+
+  it.each(['postgres', 'mysql'])(
+    'on %s, a query after an own write sees no change of an open transaction',
+    async (dialect) => {
+      const orm = await setUp('Kysely', dialect, { isHurried: true });
+      const upsert = dialect === 'mysql' ? 'ON DUPLICATE KEY UPDATE' : 'ON CONFLICT (id) DO UPDATE SET';
+      for (const write of [
+        'UPDATE accounts SET n = 0 WHERE id = 10',
+        'UPDATE accounts SET n = 5 WHERE n = 0',
+        `INSERT INTO accounts VALUES (10, 0) ${upsert} n = 0`,
+      ]) {
+        const beside = (on) => (inner) =>
+          orm.query(inner, write).then(() => orm.query(on, 'SELECT id FROM accounts WHERE n = 5'));
+        const outcome = orm.joined((on) => steps.deposit(orm, on).then(() => orm.nest(on, beside(on))));
+        expect(await outcome.catch(textOf), `${write}`).toContain('cannot isolate them');
+      }
+    },
+  );
+
+  it('a read that has led to a deadlock on MariaDB locks its rows for the update from then on', async () => {
     const orm = await setUp('Kysely', 'mysql', { lockTimeoutMs: 30_000 });
     let runs = 0;
-    const increment = () =>
+    const increment = (afterRead?) =>
       orm.joined(async (on) => {
         runs++;
         await steps.count(orm, on);
         await orm.nest(on, async (inner) => {
           const [{ n }] = await orm.query(inner, 'SELECT n FROM counter');
+          await afterRead?.();
           await orm.query(inner, `UPDATE counter SET n = ${n + 1}`);
         });
       });
     await increment();
+    const read = [gate(), gate()];
+    await Promise.all(read.map((own) => increment(() => (own.pass(), Promise.all(read)))));
     await Promise.all(Array.from({ length: 8 }, increment));
-    expect([runs, await orm.elsewhere('SELECT n FROM counter')]).toEqual([9, [{ n: 9 }]]);
+    expect([runs, await orm.elsewhere('SELECT n FROM counter')]).toEqual([12, [{ n: 11 }]]);
   });
 }
