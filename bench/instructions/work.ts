@@ -6,6 +6,7 @@ import { Inputs, upTo } from '../order-entry/inputs.ts';
 import { awaitInstrumentation, beginCount, endCount } from './callgrind.ts';
 import { InProcessCluster, productIn } from './cluster.ts';
 import { Loop } from './loop.ts';
+import { shortListCounts } from './short-lists.ts';
 import { callCounts, loadWorkloads, sizes, type WorkloadName } from './workloads.ts';
 
 export type Section = Loop['counts'] & { readonly heapBytes: number };
@@ -19,7 +20,7 @@ const started = cluster.start(directory);
 loop.run();
 await started;
 const handles = [await cluster.connect('a'), await cluster.connect('b')];
-const workloads = await loadWorkloads(product, handles, new Inputs(sizes, () => random.float(), cluster.wallMs));
+const workloads = await loadWorkloads(product, handles, new Inputs(sizes, () => random.float(), cluster.wallMs), names);
 
 /** The loop's own work, which the report subtracts. */
 function emptyEvents(): Promise<void> {
@@ -35,7 +36,7 @@ function prepare(name: WorkloadName): () => Promise<void> {
   return async () => {
     for (const call of calls) await call();
     // A row's cost includes its way into the table.
-    if (name !== 'list' && name !== 'get') await cluster.checkpoint();
+    if (name !== 'list' && name !== 'get' && !(name in shortListCounts)) await cluster.checkpoint();
   };
 }
 

@@ -4,12 +4,13 @@ import type { Space } from '../../client/keys/space.ts';
 import { OrderEntry } from '../order-entry/application.ts';
 import { perform, upTo, type Inputs, type Kind, type Sizes } from '../order-entry/inputs.ts';
 import type { Library } from '../order-entry/rows.ts';
+import { loadShortLists, shortListCounts } from './short-lists.ts';
 
 /** The number of counted calls. */
 const usualCounts = { newOrder: 100, payment: 150, list: 100, put: 500, transfer: 400, get: 400 } as const;
 /** A versioned space adds a check to every other write, so these run only when they are named. */
 const spaceCounts = { spacePut: 500, versionedPut: 500, indexedUpdate: 200, versionedUpdate: 200 } as const;
-export const callCounts = { ...usualCounts, ...spaceCounts } as const;
+export const callCounts = { ...usualCounts, ...spaceCounts, ...shortListCounts } as const;
 export type WorkloadName = keyof typeof callCounts;
 export const workloadNames = Object.keys(callCounts) as WorkloadName[];
 export const usualWorkloads = Object.keys(usualCounts) as WorkloadName[];
@@ -30,6 +31,7 @@ export async function loadWorkloads(
   library: Library,
   handles: readonly Database[],
   inputs: Inputs,
+  names: readonly WorkloadName[],
 ): Promise<Record<WorkloadName, Workload>> {
   const applications = handles.map((handle) => new OrderEntry(library, handle, 'plain', inputs));
   const [db, application] = [handles[0]!, applications[0]!];
@@ -58,6 +60,7 @@ export async function loadWorkloads(
   };
   const by = { owner: (row: Ticket): number => row.owner };
   return {
+    ...(await loadShortLists(library, db, names)),
     spacePut: inSpace({}),
     versionedPut: inSpace({ version: 2 }),
     indexedUpdate: inSpace({ by }),

@@ -3,17 +3,17 @@ import type { Command } from 'commander';
 import type * as client from '../../client/index.ts';
 import { fourthRelease, load, released, whyMissing } from '../../test/compat/released.ts';
 import { whole, words } from '../options.ts';
-import { number, say, table } from '../report/table.ts';
 import { presentCheckout } from '../runner/builds.ts';
 import { benchmark, requireAvailable, type BenchmarkRun } from '../runner/command.ts';
-import { alternate, medianOf, ratiosOf, sumOf, withRange } from '../runner/rounds.ts';
 import { steadyOption } from '../runner/warm-up.ts';
 import { postgres } from '../targets/postgres.ts';
 import { startPostgres } from '../workflows/postgres.ts';
 import { OrderEntry } from './application.ts';
-import { Contender, type Turn } from './contender.ts';
-import { Inputs, upTo, usualSizes } from './inputs.ts';
-import { isolations, serverSettings, SqlOrderEntry, type Isolation } from './postgres.ts';
+import { Contender, type Load } from './contender.ts';
+import { contest } from './contest.ts';
+import { Inputs, perform, upTo, usualSizes, type Application } from './inputs.ts';
+import { SqlOrderEntry } from './postgres.ts';
+import { isolations, serverSettings, type Isolation } from './sql.ts';
 
 const targets = ['plain', 'tuned', 'plain-0.4.0', 'tuned-0.4.0', 'serializable', 'committed'] as const;
 type Target = (typeof targets)[number];
@@ -24,14 +24,34 @@ type Options = Readonly<Record<Count, number>> & { readonly target: readonly Tar
 const isPostgres = (target: Target): target is Isolation => target in isolations;
 const isReleased = (target: Target): boolean => target.endsWith('-0.4.0');
 
-/** PostgreSQL has no code to compile. */
-const postgresWarmUpSeconds = 5;
+function loadOf(handles: readonly Application[], inputs: Inputs): Load {
+  const acknowledged = { orders: 0, cents: 0 };
+  return {
+    fill: () => handles[0]!.load(),
+    draw(caller) {
+      const call = inputs.draw();
+      const run = async (onRun: () => void): Promise<void> => {
+        await perform(handles[caller % handles.length]!, call, onRun);
+        if (call.kind === 'newOrder') acknowledged.orders++;
+        if (call.kind === 'payment') acknowledged.cents += call.input.cents;
+      };
+      return { kind: call.kind, run };
+    },
+    async faults() {
+      const stored = await handles[0]!.audit();
+      const wrongTotals = (['orders', 'cents'] as const)
+        .filter((total) => stored[total] !== acknowledged[total])
+        .map((total) => `${stored[total]} ${total} are stored, but ${acknowledged[total]} were acknowledged`);
+      return [...stored.broken.map((what) => `the ${what} are inconsistent`), ...wrongTotals];
+    },
+  };
+}
 
 async function start(target: Target, options: Options, run: BenchmarkRun): Promise<Contender> {
   const inputs = new Inputs({ ...usualSizes, warehouses: options.warehouses, items: options.items });
   if (isPostgres(target)) {
     const { pool, pids } = await startPostgres(run, 2, { connections: options.callers, settings: serverSettings });
-    return new Contender(target, pids, [new SqlOrderEntry(pool, target, inputs)], inputs);
+    return new Contender(target, pids, loadOf([new SqlOrderEntry(pool, target, inputs)], inputs));
   }
   const checkout = isReleased(target) ? (await released(fourthRelease)).directory : presentCheckout;
   const library = await load<typeof client>({ directory: checkout }, 'client/index.js');
@@ -40,57 +60,16 @@ async function start(target: Target, options: Options, run: BenchmarkRun): Promi
   const handles = upTo(options.handles).map(
     async () => new OrderEntry(library, run.own(await library.connect({ nodes: cluster.urls })), style, inputs),
   );
-  return new Contender(target, cluster.pids, await Promise.all(handles), inputs);
-}
-
-function print(contenders: readonly Contender[], turns: readonly Turn[][]): void {
-  const baseline = turns[contenders.findIndex(({ name }) => name === 'serializable')];
-  const rates = turns.map((own, i) => [
-    contenders[i]!.name,
-    number(medianOf(own, 'perSecond')),
-    baseline === undefined ? '–' : withRange(ratiosOf(own, baseline, 'perSecond')),
-    ...(['serverMs', 'clientMs'] as const).map((field) => (sumOf(own, field) / sumOf(own, 'calls')).toFixed(2)),
-  ]);
-  say(`\n${table([['', 'calls/s', 'of serializable (range)', 'server ms a call', 'client ms a call'], ...rates])}`);
-  for (const contender of contenders) {
-    const rows = contender
-      .figures()
-      .map(({ kind, calls, runs, medianMs, p99Ms }) => [
-        kind,
-        number(calls),
-        (runs / calls).toFixed(2),
-        number(medianMs),
-        number(p99Ms),
-      ]);
-    say(`\n${table([[contender.name, 'calls', 'runs a call', 'median ms', 'p99 ms'], ...rows])}`);
-    for (const [failure, count] of contender.failures) say(`${failure}: ${count} calls`);
-  }
+  return new Contender(target, cluster.pids, loadOf(await Promise.all(handles), inputs));
 }
 
 async function compare(options: Options, run: BenchmarkRun): Promise<void> {
-  const { target: chosen, callers, rounds, seconds, warmUp } = options;
+  const { target: chosen } = options;
   requireAvailable(
     chosen.some(isPostgres) ? postgres.missing() : null,
     chosen.some(isReleased) ? whyMissing(fourthRelease) : null,
   );
-  const contenders: Contender[] = [];
-  for (const target of chosen) {
-    say(`Loading and warming up ${target}.`);
-    const contender = await start(target, options, run);
-    await contender.warmUp(callers, isPostgres(target) ? Math.min(warmUp, postgresWarmUpSeconds) : warmUp, run.warmUps);
-    contenders.push(contender);
-  }
-  const turns = await alternate(contenders, { rounds }, (contender) => contender.turn(callers, seconds));
-  print(contenders, turns);
-  run.reportFaults((await Promise.all(contenders.map((contender) => contender.faults()))).flat());
-  run.write({
-    results: contenders.map((each, i) => ({
-      name: each.name,
-      turns: turns[i],
-      kinds: each.figures(),
-      failures: Object.fromEntries(each.failures),
-    })),
-  });
+  await contest(options, run, (target) => start(target, options, run));
 }
 
 export function registerOrderEntry(command: Command): void {

@@ -1,33 +1,39 @@
-/** One database under the order-entry load, and the tally of its calls. */
+/** One database under the load of an application, and the tally of its calls. */
 import { latencies, percentileMs, record } from '../load/histogram.ts';
 import type { WarmUps } from '../runner/warm-up.ts';
 import { processorMsOf, processorMsWith } from '../usage.ts';
-import { perform, upTo, type Application, type Inputs, type Kind } from './inputs.ts';
+import { upTo } from './inputs.ts';
 
 export type Turn = Readonly<Record<'perSecond' | 'p99Ms' | 'calls' | 'serverMs' | 'clientMs', number>>;
-export type KindFigures = { readonly kind: Kind | 'all' } & Readonly<
+export type KindFigures = { readonly kind: string } & Readonly<
   Record<'calls' | 'runs' | 'medianMs' | 'p99Ms', number>
 >;
+
+/** An application on one database. */
+export interface Load {
+  fill(): Promise<unknown>;
+  /** The next call of a caller. `onRun` is called at the start of each attempt. */
+  draw(caller: number): { readonly kind: string; readonly run: (onRun: () => void) => Promise<unknown> };
+  /** Compares what is stored with what was acknowledged. */
+  faults(): Promise<string[]>;
+}
 
 export class Contender {
   readonly name: string;
   /** Failed calls by kind and error code, including those of the warm-up. */
   readonly failures = new Map<string, number>();
   readonly #pids: readonly number[];
-  readonly #handles: readonly Application[];
-  readonly #inputs: Inputs;
-  readonly #acknowledged = { orders: 0, cents: 0 };
-  readonly #tallies = new Map<Kind | 'all', { runs: number; readonly times: ReturnType<typeof latencies> }>();
+  readonly #load: Load;
+  readonly #tallies = new Map<string, { runs: number; readonly times: ReturnType<typeof latencies> }>();
 
-  constructor(name: string, pids: readonly number[], handles: readonly Application[], inputs: Inputs) {
+  constructor(name: string, pids: readonly number[], load: Load) {
     this.name = name;
     this.#pids = pids;
-    this.#handles = handles;
-    this.#inputs = inputs;
+    this.#load = load;
   }
 
   async warmUp(callers: number, seconds: number, warmUps: WarmUps): Promise<void> {
-    await this.#handles[0]!.load();
+    await this.#load.fill();
     const endMs = performance.now() + 1_000 * seconds;
     await warmUps.run(
       this.name,
@@ -47,7 +53,7 @@ export class Contender {
       upTo(callers).map(async (caller) => {
         for (; performance.now() < endMs; calls++) {
           const beganMs = performance.now();
-          const hasSucceeded = await this.#call(this.#handles[caller % this.#handles.length]!);
+          const hasSucceeded = await this.#call(caller);
           record(times, performance.now() - beganMs);
           if (hasSucceeded && performance.now() < endMs) inTime++;
         }
@@ -75,22 +81,14 @@ export class Contender {
   }
 
   async faults(): Promise<string[]> {
-    const stored = await this.#handles[0]!.audit();
-    const wrongTotals = (['orders', 'cents'] as const)
-      .filter((total) => stored[total] !== this.#acknowledged[total])
-      .map((total) => `${stored[total]} ${total} are stored, but ${this.#acknowledged[total]} were acknowledged`);
-    return [...stored.broken.map((what) => `the ${what} are inconsistent`), ...wrongTotals].map(
-      (fault) => `${this.name}: ${fault}`,
-    );
+    return (await this.#load.faults()).map((fault) => `${this.name}: ${fault}`);
   }
 
-  async #call(handle: Application): Promise<boolean> {
-    const [call, beganMs] = [this.#inputs.draw(), performance.now()];
+  async #call(caller: number): Promise<boolean> {
+    const [call, beganMs] = [this.#load.draw(caller), performance.now()];
     let runs = 0;
     try {
-      await perform(handle, call, () => runs++);
-      if (call.kind === 'newOrder') this.#acknowledged.orders++;
-      if (call.kind === 'payment') this.#acknowledged.cents += call.input.cents;
+      await call.run(() => runs++);
       return true;
     } catch (error) {
       const failure = `${call.kind} failed with ${(error as { code?: string }).code ?? String(error)}`;

@@ -1,16 +1,7 @@
 /** The order-entry application in SQL, with prepared statements and no stored procedures. */
 import type pg from 'pg';
 import { upTo, type Application, type Audit, type InputOf, type Inputs, type Someone } from './inputs.ts';
-
-export const isolations = { serializable: 'serializable', committed: 'read committed' } as const;
-export type Isolation = keyof typeof isolations;
-
-/** Sequential scans of the small tables would make serializable transactions conflict on whole tables. */
-export const serverSettings = ['shared_buffers=256MB', 'enable_seqscan=off', 'jit=off', 'max_connections=300'];
-
-/** Serialization failures and deadlocks. */
-const retriedCodes: readonly unknown[] = ['40001', '40P01'];
-const retryMs = 10_000;
+import { SqlRunner, type Isolation, type Query } from './sql.ts';
 
 const primaryKeys = {
   item: 'i',
@@ -24,7 +15,7 @@ const primaryKeys = {
 };
 
 type Row = Record<'o' | 'c' | 'price' | 'cents' | 'next', number>;
-type Sql = (statement: string, ...values: unknown[]) => Promise<Row[]>;
+type Sql = Query<Row>;
 
 async function find(sql: Sql, { w, d, c, last }: Someone): Promise<number> {
   const rows = c
@@ -35,13 +26,12 @@ async function find(sql: Sql, { w, d, c, last }: Someone): Promise<number> {
 
 export class SqlOrderEntry implements Application {
   readonly #pool: pg.Pool;
-  readonly #isolation: Isolation;
+  readonly #runner: SqlRunner<Row>;
   readonly #inputs: Inputs;
-  readonly #statementNames = new Map<string, string>();
 
   constructor(pool: pg.Pool, isolation: Isolation, inputs: Inputs) {
     this.#pool = pool;
-    this.#isolation = isolation;
+    this.#runner = new SqlRunner(pool, isolation);
     this.#inputs = inputs;
   }
 
@@ -77,7 +67,7 @@ export class SqlOrderEntry implements Application {
       from unnest($1::int[],$2::int[],$3::int[]) l(w,i,q) where s.w=l.w and s.i=l.i returning s.*`;
     const addLines = `insert into line select $1,$2,$3,n,i,q,q*p,null,$7
       from unnest($4::int[],$5::int[],$6::int[]) with ordinality l(i,q,p,n)`;
-    return this.#transact('read write', onRun, async (sql) => {
+    return this.#runner.transact('read write', onRun, async (sql) => {
       const [home] = await sql('update district set next=next+1 where w=$1 and d=$2 returning next-1 as o, tax', w, d);
       const { o } = home!;
       await sql('select * from warehouse join customer using (w) where w=$1 and d=$2 and c=$3', w, d, c);
@@ -94,7 +84,7 @@ export class SqlOrderEntry implements Application {
 
   payment(input: InputOf['payment'], onRun: () => void): Promise<void> {
     const { w, d, cents } = input;
-    return this.#transact('read write', onRun, async (sql) => {
+    return this.#runner.transact('read write', onRun, async (sql) => {
       await sql('update warehouse set paid=paid+$2 where w=$1 returning *', w, cents);
       await sql('update district set paid=paid+$3 where w=$1 and d=$2 returning *', w, d, cents);
       const c = await find(sql, input);
@@ -105,7 +95,7 @@ export class SqlOrderEntry implements Application {
 
   orderStatus(input: InputOf['orderStatus'], onRun: () => void): Promise<void> {
     const { w, d } = input;
-    return this.#transact('read only', onRun, async (sql) => {
+    return this.#runner.transact('read only', onRun, async (sql) => {
       const c = await find(sql, input);
       const [newest] = await sql('select * from orders where w=$1 and d=$2 and c=$3 order by o desc limit 1', w, d, c);
       if (newest) await sql('select * from line where w=$1 and d=$2 and o=$3', w, d, newest.o);
@@ -116,7 +106,7 @@ export class SqlOrderEntry implements Application {
     const takeOldest = `delete from waiting where w=$1 and d=$2
       and o=(select o from waiting where w=$1 and d=$2 order by o limit 1 for update) returning o`;
     const setCarrier = 'update orders set carrier=$4 where w=$1 and d=$2 and o=$3 returning c';
-    return this.#transact('read write', onRun, async (sql) => {
+    return this.#runner.transact('read write', onRun, async (sql) => {
       for (const d of upTo(this.#inputs.sizes.districts)) {
         const [oldest] = await sql(takeOldest, w, d);
         if (!oldest) continue;
@@ -137,7 +127,7 @@ export class SqlOrderEntry implements Application {
   stockLevel({ w, d, below }: InputOf['stockLevel'], onRun: () => void): Promise<void> {
     const countLow = `select count(*) from stock where w=$1 and quantity<$4
       and i=any(array(select i from line where w=$1 and d=$2 and o>=$3::int-20 and o<$3))`;
-    return this.#transact('read only', onRun, async (sql) => {
+    return this.#runner.transact('read only', onRun, async (sql) => {
       const [home] = await sql('select next from district where w=$1 and d=$2', w, d);
       await sql(countLow, w, d, home!.next, below);
     });
@@ -155,33 +145,5 @@ export class SqlOrderEntry implements Application {
           where (select sum(lines) from orders where w=h.w and d=h.d) <> (select count(*) from line where w=h.w and d=h.d)
       ) broken from district`);
     return rows[0]!;
-  }
-
-  async #transact(
-    access: 'read only' | 'read write',
-    onRun: () => void,
-    fn: (sql: Sql) => Promise<void>,
-  ): Promise<void> {
-    const [client, deadlineMs, names] = [await this.#pool.connect(), Date.now() + retryMs, this.#statementNames];
-    const sql: Sql = async (text, ...values) => {
-      if (!names.has(text)) names.set(text, `s${names.size}`);
-      return (await client.query<Row>({ name: names.get(text)!, text, values })).rows;
-    };
-    try {
-      for (;;) {
-        try {
-          onRun();
-          await client.query(`begin isolation level ${isolations[this.#isolation]} ${access}`);
-          await fn(sql);
-          await client.query('commit');
-          return;
-        } catch (error) {
-          await client.query('rollback');
-          if (!retriedCodes.includes((error as pg.DatabaseError).code) || Date.now() > deadlineMs) throw error;
-        }
-      }
-    } finally {
-      client.release();
-    }
   }
 }

@@ -77,6 +77,9 @@ export function spaceIdOfKey(key: Key): SpaceId | undefined {
   return at < 0 ? undefined : key.slice(at + 1, endOfPart(key, at) - 1);
 }
 
+/** Undefined unless the key belongs to an index. */
+export const spaceIdOfIndex = (key: Key): SpaceId | undefined => (isIndexKey(key) ? spaceIdOfKey(key) : undefined);
+
 /** The key up to the end of its space's name. */
 export function spacePrefixOf(key: Key): Key | undefined {
   const at = startOfName(key);

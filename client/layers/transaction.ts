@@ -13,12 +13,13 @@ import { join } from './join/join.ts';
 import type { Participant } from './join/participant.ts';
 import { renewalOf, valueExpiryNames, type Expiry, type ValueExpiry } from '../keys/expiring.ts';
 import type { Key } from '../keys/keys.ts';
-import { lookupOf, spaceOf, type InputOf, type NumericKey } from '../keys/space.ts';
+import { lookupOf, spaceOf, type InputOf, type NumericKey, type Parts, type TypedKey } from '../keys/space.ts';
 import { flagOf, refuseOptions, refuseUnknown } from '../options.ts';
 import { warnIfBypassed } from '../ranges/index-warnings.ts';
 import type { Row, RowOptions, Rows } from '../ranges/rows.ts';
-import type { Selector } from '../ranges/selector.ts';
+import type { Selector, TypedSelector } from '../ranges/selector.ts';
 import { keepExpiry, renew } from './calls/expiry.ts';
+import { checkBounds } from './calls/first.ts';
 import { resultAfterCommit, type OperationResult } from './calls/results.ts';
 import { completeBeforeCommit, isIndexed } from './indexes/maintenance.ts';
 import { claimAtOnce } from './versions/row-writes.ts';
@@ -49,6 +50,19 @@ export class Transaction extends CoreTransaction {
   constructor(parts: TransactionParts, db: Handle<Transaction>) {
     super(parts);
     this.db = db;
+  }
+
+  /** The first row that `list` would give, or `undefined`. The cheapest way to find a row by a unique index. */
+  first<V, S extends Parts>(selector: TypedSelector<V, S>): Promise<Row<V, TypedKey<V, V, S>> | undefined>;
+  first<T = unknown>(selector: Selector): Promise<Row<T> | undefined>;
+  first(selector: Selector, ...extra: []): Promise<Row | undefined> {
+    refuseOptions(extra, 'tx.first');
+    const find = async (): Promise<Row | undefined> => {
+      const lookup = lookupOf(selector);
+      if (lookup !== undefined) checkBounds(this.db, lookup, 'tx.first');
+      return (await this.list(selector, { limit: 1 }).toArray())[0];
+    };
+    return handled(find());
   }
 
   /** Adds a message, which exists exactly if this transaction commits. Returns the id of its job. */
@@ -184,7 +198,7 @@ export class Transaction extends CoreTransaction {
   protected override rowsOf(selector: Selector, options: RowOptions | undefined): Rows<Row> {
     const lookup = lookupOf(selector);
     if (lookup === undefined) return super.rowsOf(selector, options);
-    return lookUp(routerOf(this.db), this, lookup, (each) => super.rowsOf(selector, each), options);
+    return lookUp(routerOf(this.db), this, lookup, (...how) => super.rowsOf(selector, ...how), options);
   }
 }
 

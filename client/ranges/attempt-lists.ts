@@ -88,7 +88,7 @@ export class AttemptLists {
     }
   }
 
-  list(selector: Selector, options: RowOptions = {}): Rows<Row> {
+  list(selector: Selector, options: RowOptions = {}, triesPoint = false): Rows<Row> {
     const { router, namedProtocol = 'dtp' } = this.#lister;
     if (this.#over !== null) throw this.#over();
     if (namedProtocol !== 'dtp') throw invalid('protocol', 'for a transaction that lists, dtp', namedProtocol);
@@ -108,29 +108,31 @@ export class AttemptLists {
       flags,
       isUrgent: !this.#footprint.defersLimits,
       isValidated: this.snapshot === null,
+      triesPoint: triesPoint && this.snapshot === null && !this.#footprint.changedKeys.includes(range.from),
     });
     const entries = [...this.#footprint.entries].filter(({ key, change }) => change !== null && !isInGap(key, gap));
     const own = new OwnChanges(entries, range, options);
     const rowOf = warningOfOtherTypes(router, selection, rowDecoder(space));
     void warnOfFamilies(router, selection);
-    const seen = (from: EncodedKey, to: EncodedKey): void => {
+    const seen = (from: EncodedKey, to: EncodedKey, version = 0): void => {
       if (this.#over !== null) throw this.#over();
       listed.from = from;
       listed.to = to;
-      listed.at = pager.firstAt as Version;
+      listed.at = pager.firstAt ?? version;
+      listed.isPoint = pager.firstAt === null;
     };
     return new AttemptRows(
       {
         isDone: () => pager.isDone,
         page: async (limit) => {
-          const { rows, next } = await pager.next(limit);
-          return { rows: limit === 0 ? rows : own.mergedWith(rows, next, this.presumedVersion) };
+          const { rows, next, isPoint } = await pager.next(limit);
+          return { rows: limit === 0 || isPoint === true ? rows : own.mergedWith(rows, next, this.presumedVersion) };
         },
         row: (reader) => {
           this.#footprint.countRow();
           this.snapshot?.noteExpiry(reader.key, Number(reader.bareCell));
           if (options.reverse === true) seen(reader.key, range.to);
-          else seen(range.from, keyBehind(reader.key));
+          else seen(range.from, keyBehind(reader.key), reader.version);
           return rowOf(reader);
         },
         ended: () => seen(range.from, range.to),

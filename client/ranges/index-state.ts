@@ -13,7 +13,7 @@ import { decodeOf } from '../keys/stored.ts';
 import type { OperationOptions } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { NEWEST, RangeFlag } from '../wire/messages/range-messages.ts';
-import type { Version } from '../wire/messages/transaction.ts';
+import type { Value, Version } from '../wire/messages/transaction.ts';
 import { isCoverageKnown, requireCoverage } from './index-coverage.ts';
 import { present, type Moment } from './instant.ts';
 import { asking } from './page-call.ts';
@@ -33,6 +33,7 @@ export const trustWaitMs = 1.25 * trustMs;
 export interface Trust {
   /** Of the key of the state. */
   readonly version: Version;
+  readonly value: Value;
   readonly state: unknown;
   readonly untilMs: number;
 }
@@ -111,7 +112,7 @@ async function readState(
   const isPresent = moment.at === NEWEST;
   const untilMs = isPresent ? router.nowMs() + (index.isOfTable ? tableTrustMs : trustMs) : Infinity;
   const { version, value } = await readAt(router, encodeKey(index.stateKey), moment, options);
-  const trust = { version, state: decodeOf(index.stateKey, value), untilMs };
+  const trust = { version, value, state: decodeOf(index.stateKey, value), untilMs };
   if (!serves(trust.state, defined)) return trust;
   if (index.isOfTable) await defined.space.beforeTableLookup?.(router, index);
   const owner = isPresent ? router : moment;

@@ -57,7 +57,8 @@ export class ListPages {
     for (const [{ from, to }, answered] of this.#lists) {
       const [first] = answered;
       const isCurrent = from < to && !changed.some((range) => from < range.to && range.from < to);
-      if (first !== undefined && isCurrent && !answered.some(mayExpire)) kept.set(nameOf(first.request), answered);
+      if (first !== undefined && first.page.isPoint !== true && isCurrent && !answered.some(mayExpire))
+        kept.set(nameOf(first.request), answered);
     }
     return kept;
   }

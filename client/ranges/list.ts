@@ -61,7 +61,7 @@ export class Listing<R = Row> extends Rows<R> {
     const range = place === null ? whole : restOf(whole, place.bound, isReverse);
     const moment = fixed ?? (place !== null && options.at === undefined ? place : momentOf('at', options.at));
     // The values of index entries name their rows, so a lookup always needs them.
-    const flags = flagsOf(options) & (lookup === undefined ? ~0 : ~RangeFlag.keysOnly);
+    const flags = lookup === undefined ? flagsOf(options) : (flagsOf(options) & ~RangeFlag.keysOnly) | RangeFlag.lookup;
     const pager = new Pager(router, asking(router, options), {
       range,
       gap,

@@ -1,18 +1,18 @@
-/** Lookups outside transactions: reads a page of index entries, then the rows that they point to, at the same timestamp. */
+/** Lookups outside transactions: reads a page of index entries and the rows that they point to, at the same timestamp. */
 import type { Router } from '../connection/routing.ts';
+import { isBuiltState, isConfirmed } from '../keys/index-states.ts';
 import { hasOwnForm, otherFormOf, rowKeyIn } from '../keys/indexes.ts';
 import { decodeParts } from '../keys/key-parts.ts';
 import type { EncodedKey } from '../keys/keys.ts';
 import { inSpace, type LookupDefinition } from '../keys/space.ts';
 import { decodeOf } from '../keys/stored.ts';
 import type { OperationOptions } from '../options.ts';
-import { GetCall } from '../transaction/single.ts';
 import { entryOf } from '../transaction/transaction.ts';
 import { DtpError } from '../wire/errors.ts';
-import { each } from '../wire/messages/flat.ts';
-import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
+import { noPackedRows, unpackRows, type PackedRows } from '../wire/messages/packed-rows.ts';
 import { NEWEST } from '../wire/messages/range-messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
+import { hasExpiry } from '../wire/values/expiry.ts';
 import { mismatchError, requireCoverage } from './index-coverage.ts';
 import {
   isStillTrusted,
@@ -36,8 +36,8 @@ export const lookupPageRows = 100;
 /** The row that an entry points to. */
 export interface Target extends Stored {
   readonly key: EncodedKey;
-  /** Undefined for an entry that is not committed yet. */
-  readonly entryVersion?: Version;
+  /** The newest version of the row that the entry stands for. Undefined if it is not committed yet, or is from a point read. */
+  readonly entryVersion?: Version | undefined;
   /** The result of `missingEntryOf`. */
   readonly missingEntry?: EncodedKey | undefined;
 }
@@ -92,6 +92,20 @@ export function rowOfEntry(
   return undefined;
 }
 
+/**
+ * Under a version, an entry also stands for the later updates of its row, unless it has expired. A definition that no migration has
+ * confirmed must then give the row that entry.
+ */
+export const mustMatch = (lookup: LookupDefinition, trust: Trust | null): boolean =>
+  isBuiltState(trust?.state) && !isConfirmed(trust.state, lookup);
+
+function byKey(packed: PackedRows): Map<EncodedKey, Stored> {
+  const [rows, found] = [unpackRows(packed), new Map<EncodedKey, Stored>()];
+  for (let at = 0; at < rows.length; at += 3)
+    found.set(rows[at] as EncodedKey, { version: rows[at + 1] as Version, value: rows[at + 2] as Value });
+  return found;
+}
+
 /** `entries` reads the index with values. `builtAt`: when the index must have been built. */
 export function lookupSource(
   router: Router,
@@ -103,16 +117,36 @@ export function lookupSource(
   const calls = { timeoutMs: options.timeoutMs, signal: options.signal };
   const isPresent = entries.moment.at === NEWEST;
   const isLocal = (): boolean => entries.moment.staleMs !== undefined;
-  let targets: Map<EncodedKey, Target | null> | null = null;
+  let targets: Map<EncodedKey, Target> | null = null;
 
-  // Every write of a row also writes its entries. So the timestamp of the entries covers all acknowledged writes of the
-  // rows, and a row that is not newer than its entry is the row at that timestamp. A `get` costs less than a read of the past.
-  const fetch = async (key: EncodedKey, entryVersion: Version): Promise<Stored> => {
-    if (isPresent && !isLocal()) {
-      const now = await new GetCall(router, decodeParts(key), calls, (version, value) => ({ version, value })).begin();
-      if (now.value !== null && now.version <= entryVersion) return now;
+  const readOne = (key: EncodedKey): Promise<Stored> => readAt(router, key, entries.moment, calls);
+
+  const readRows = async (keys: readonly EncodedKey[]): Promise<Iterable<readonly [EncodedKey, Stored]>> =>
+    isLocal()
+      ? Promise.all(keys.map(async (key) => [key, await readOne(key)] as const))
+      : readMany(router, asking(router, calls), keys, entries.moment);
+
+  const targetsOf = async ({ rows, rowsAt = noPackedRows, isPoint }: Page): Promise<Map<EncodedKey, Target>> => {
+    const [stored, isExact] = [byKey(rowsAt), mustMatch(lookup, trust)];
+    const pointers: { entry: EncodedKey; entryVersion: Version | undefined; key: EncodedKey }[] = [];
+    byKey(rows).forEach(({ version, value }, entry) => {
+      const key = rowKeyIn(lookup.space.name, decodeOf(lookup.index.stateKey, value));
+      const upTo = isExact && !hasExpiry(value) ? Infinity : version;
+      if (key !== null) pointers.push({ entry, entryVersion: isPoint === true ? undefined : upTo, key });
+    });
+    const lacking = pointers.filter(({ key }) => !stored.has(key)).map(({ key }) => key);
+    if (lacking.length > 0) for (const [key, row] of await readRows(lacking)) stored.set(key, row);
+    const found = new Map<EncodedKey, Target>();
+    const otherForms: Promise<unknown>[] = [];
+    for (const { entry, entryVersion, key } of pointers) {
+      const { version, value } = stored.get(key) ?? { version: 0, value: null };
+      const add = (missingEntry?: EncodedKey): unknown =>
+        found.set(entry, { key, entryVersion, version, value, missingEntry });
+      if (isPoint === true || hasOwnForm(lookup.index, entry, key)) add();
+      else otherForms.push(missingEntryOf(lookup, entry, key, readOne).then(add));
     }
-    return readAt(router, key, entries.moment, calls);
+    if (otherForms.length > 0) await Promise.all(otherForms);
+    return found;
   };
 
   let trust: Trust | null = null;
@@ -130,7 +164,7 @@ export function lookupSource(
     }
     trust = await requireBuilt(router, lookup, builtAt, calls);
     const page = local === null ? await entries.next(limit) : isPresent ? await entries.startOver(limit) : local;
-    if (trust === null || !isVersioned(lookup, trust) || page.at >= trust.version) return page;
+    if (page.isPoint === true || trust === null || !isVersioned(lookup, trust) || page.at >= trust.version) return page;
     // The timestamp of current data can lag behind the state. The cursor of the page needs one at which the index is built.
     if (isPresent) return entries.startOver(limit, trust.version);
     // The cursor is older than the state, and may be from before the index changed.
@@ -149,27 +183,14 @@ export function lookupSource(
   return {
     isDone: () => entries.isDone,
     page: async (limit) => {
-      const isFirst = targets === null;
+      const isFirst = confirmedAt === undefined;
       const rows = Math.min(limit, options.pageSize ?? lookupPageRows);
       const page = await (isFirst ? firstPage(rows) : entries.next(rows));
-      await confirm(page);
-      const found = [...each<[EncodedKey, Version, Cell]>(unpackRows(page.rows), 3)].map(([entry, version, value]) => ({
-        entry,
-        version,
-        key: rowKeyIn(lookup.space.name, decodeOf(lookup.index.stateKey, value as Value)),
-      }));
-      const keys = found.flatMap(({ key }) => key ?? []);
-      const past = isPresent || isLocal() ? null : await readMany(router, asking(router, calls), keys, entries.moment);
-      const fetched = found.map(async ({ entry, version, key }): Promise<[EncodedKey, Target | null]> => {
-        if (key === null) return [entry, null];
-        const missingEntry = await missingEntryOf(lookup, entry, key, (own) =>
-          readAt(router, own, entries.moment, calls),
-        );
-        const stored = past === null ? await fetch(key, version) : (past.get(key) ?? { version: 0, value: null });
-        return [entry, { key, missingEntry, entryVersion: version, ...stored }];
-      });
-      targets = new Map(await Promise.all(fetched));
-      if (isFirst && isPresent) await checkLookup(router, lookup, page.count === 0 && !isLocal());
+      // The row of a point read counts only if it has the unique value, so the index need not be complete.
+      const isScan = page.isPoint !== true;
+      if (isScan) await confirm(page);
+      targets = await targetsOf(page);
+      if (isFirst && isPresent && isScan) await checkLookup(router, lookup, page.count === 0 && !isLocal());
       return page;
     },
     row: ({ key }) => {

@@ -14,6 +14,7 @@ import { DtpError } from '../wire/errors.ts';
 import { flat, key as isKey, uint, value } from '../wire/messages/field-types.ts';
 import { fieldsOf, namesOf } from '../wire/messages/fields.ts';
 import { Tag, type Failed } from '../wire/messages/messages.ts';
+import { isPackedRows } from '../wire/messages/packed-rows.ts';
 import type { Ask, Page, PageRequest } from './page-request.ts';
 import type { View } from '../wire/placement/view.ts';
 import { isVersionLead } from '../wire/version-lead.ts';
@@ -127,10 +128,12 @@ export class PageCall extends Call<Page> implements Exchange {
     this.trace?.answered(this, answer);
     if (answer[0] === Tag.ranged) {
       this.router.retries.succeeded();
-      const { lead, hints, indexRows } = namesOf(answer);
+      const { lead, hints, indexRows, rowsAt, isPoint } = namesOf(answer);
       this.router.versionLead = isVersionLead(lead) ? lead : null;
       const page = fieldsOf(answer);
       if (isFlatRows(indexRows)) Object.assign(page, { indexRows });
+      if (isPackedRows(rowsAt)) Object.assign(page, { rowsAt });
+      if (isPoint === true) Object.assign(page, { isPoint });
       return this.succeed(Array.isArray(hints) && hints.every(isKey) ? Object.assign(page, { hints }) : page);
     }
     if (answer[0] === Tag.failed) return this.#failed(answer);

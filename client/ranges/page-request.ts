@@ -1,13 +1,17 @@
 /** The request for a page of a range, and its answer. */
 import type { Peer } from '../connection/peer.ts';
 import type { Fields } from '../wire/messages/fields.ts';
-import type { GetAt, Ranged, RangeMessage, Watch } from '../wire/messages/range-messages.ts';
+import type { GetAt, PackedRows, Ranged, RangeMessage, Watch } from '../wire/messages/range-messages.ts';
 import type { Key, Value, Version } from '../wire/messages/transaction.ts';
 
 export type Page = Omit<Fields<Ranged>, 'request'> & {
   readonly hints?: readonly string[];
   /** Some of the rows that the page's index entries point to, from one replica. Flat: key, version, value. */
   readonly indexRows?: readonly (Key | Version | Value)[];
+  /** Some of those rows from a majority, at the page's timestamp. */
+  readonly rowsAt?: PackedRows;
+  /** The page has only the first key of the range, and no timestamp. */
+  readonly isPoint?: boolean;
 };
 
 /**

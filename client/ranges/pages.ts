@@ -22,6 +22,8 @@ export interface Scan {
   readonly isUrgent?: boolean;
   /** The commit validates the range from `firstAt` on, so later pages may use a later timestamp. */
   readonly isValidated?: boolean;
+  /** The first page may be a point read of the range's first key. The next one then starts at that key again. */
+  readonly triesPoint?: boolean;
 }
 
 /** A node's current read timestamp may lag its clock by about half of this. */
@@ -38,6 +40,7 @@ export class Pager {
   /** When current data was last requested; null for a read at an explicit timestamp. */
   #presentAskedMs: number | null = null;
   #hasRestarted = false;
+  #triesPoint: boolean;
   #rows = 0;
   /** After the first page, the timestamp of all pages. */
   moment: Moment;
@@ -51,6 +54,7 @@ export class Pager {
     this.#scan = scan;
     this.#isReverse = (scan.flags & RangeFlag.reverse) !== 0;
     this.moment = scan.moment;
+    this.#triesPoint = scan.triesPoint === true;
     this.#isEmpty = isEmpty(scan.range);
     // An empty range still needs a read timestamp, so request a dummy range.
     this.#rest = this.#isEmpty ? keyRange('\0', '\0\0', router.view.partitions) : scan.range;
@@ -67,8 +71,10 @@ export class Pager {
     const isPresent = this.moment.at === NEWEST;
     if (isPresent) this.#presentAskedMs = this.#router.nowMs() - (this.moment.staleMs ?? 0);
     const page = await (gap === null || this.#isEmpty
-      ? this.#ask(this.#question(this.#rest, this.#isEmpty ? 0 : limit))
+      ? this.#ask(this.#question(this.#rest, this.#isEmpty ? 0 : limit, this.#triesPoint ? RangeFlag.uniqueEntry : 0))
       : this.#pageAround(gap, limit));
+    this.#triesPoint = false;
+    if (page.isPoint === true) return page;
     if (!isPresent && this.#mayHaveExpired(page)) {
       if (this.#scan.isValidated === true) return this.#nextAtPresent(limit);
       if (this.#rows === 0 && !this.#hasRestarted) return this.#restart(limit);

@@ -18,12 +18,15 @@ import { SpaceClaims } from './space-claims.ts';
 import { newerOf, nothingCarried, offeredBy, type Carried, type FlatRows, type Offered } from './carried.ts';
 import {
   type Body, type Operations, type Value, type Version, levelOfExpiryOperations, operationKinds, operationStride, type OperationKind,
+  levelOfRenewals,
 } from '../wire/messages/transaction.ts';
 
 export interface Write {
   readonly kind: 'write';
   /** `null` deletes. */
   readonly value: Value;
+  /** It is sent as the operation `renew`. */
+  readonly isRenewal?: boolean;
 }
 
 /** Operations that the coordinator will apply, one after another, to the value it finds. */
@@ -79,6 +82,8 @@ export interface Listed extends KeyRange {
   from: EncodedKey;
   to: EncodedKey;
   at: Version;
+  /** The range has one key, and `at` is its version. */
+  isPoint: boolean;
   /** The list left this part out, so a change there is no conflict. */
   readonly gap: Span | null;
 }
@@ -115,7 +120,7 @@ export interface Order {
 /** What an entry has before anybody waits: shared, never written to. */
 export const noWaiters: Waiter[] = [];
 
-/** Stands for the value of a key that `deleteVersion` did not read. */
+/** Stands for the value of a key of which only the version is known. */
 export const unread = new Uint8Array(0);
 
 /** The highest probability of a rerun that an attempt accepts to save round trips. */
@@ -123,6 +128,8 @@ const riskMax = 0.1;
 
 export class Footprint {
   wantsResults = false;
+  /** Set if the function makes one read and nothing else. Once a node has confirmed that read, the attempt needs no commit. */
+  onlyRead: 'expected' | 'confirmed' | null = null;
   /** The limits protect the commit, so an attempt that reads a snapshot is free of them until its first change. */
   defersLimits = false;
   /** The first deferred limit that was exceeded. The attempt cannot commit then, so its further reads are not recorded. */
@@ -163,10 +170,7 @@ export class Footprint {
     if (known !== undefined) return known;
     if (this.#entries.size === limits.transactionKeysMax) this.#exceed('keys', limits.transactionKeysMax + 1, limits.transactionKeysMax);
     this.#grow(encoded.length);
-    const entry: Entry = {
-      key: encoded, partition: this.#partitionOf(encoded), read: 'unknown', isCached: false, version: 0, value: null,
-      waiters: noWaiters, change: null, changedAs: undefined,
-    };
+    const entry = this.#newEntry(encoded);
     const received = newerOf(this.#indexRows?.get(encoded), this.#carried?.rows.get(encoded));
     const offered = newerOf(received, this.#trusted(encoded));
     if (offered !== undefined) {
@@ -179,13 +183,43 @@ export class Footprint {
     return entry;
   }
 
+  #newEntry(key: EncodedKey): Entry {
+    return {
+      key, partition: this.#partitionOf(key), read: 'unknown', isCached: false, version: 0, value: null,
+      waiters: noWaiters, change: null, changedAs: undefined,
+    };
+  }
+
+  /** A write after which the function runs again if the key had another value, apart from its expiry. */
+  renew(key: Key, value: Uint8Array): void {
+    const entry = this.reach(key);
+    const isRenewal = entry.change === null || this.isRenewed(entry.key);
+    this.write(entry, value);
+    entry.change = { kind: 'write', value, isRenewal };
+    entry.changedAs = key;
+  }
+
+  isRenewed(key: EncodedKey | null): boolean {
+    const change = this.#entries.get(key ?? '')?.change;
+    return change?.kind === 'write' && change.isRenewal === true;
+  }
+
+  get hasRenewals(): boolean {
+    for (const { change } of this.#entries.values()) if (change?.kind === 'write' && change.isRenewal === true) return true;
+    return false;
+  }
+
+  get operationCount(): number {
+    return this.#operations;
+  }
+
   /** Unlike `reach`, it does not add the key to the transaction. */
   isWritten(key: Key): boolean {
     return this.#entries.get(encodeKey(key))?.change?.kind === 'write';
   }
 
   #trusted(key: EncodedKey): Offered | undefined {
-    const cached = this.#carried === null ? this.#cache.find(key) : undefined;
+    const cached = this.#carried === null && this.onlyRead === null ? this.#cache.find(key) : undefined;
     return cached !== undefined && this.#cache.riskOf(key, cached) === 0 ? cached : undefined;
   }
 
@@ -265,7 +299,7 @@ export class Footprint {
     const allowed = limits.transactionRangesMax;
     if (this.#listed.length === allowed) this.#exceed('lists', allowed + 1, allowed);
     this.#grow(range.from.length + range.to.length);
-    const listed = { from: range.from, to: range.from, first: range.first, end: range.end, at: 0, gap };
+    const listed = { from: range.from, to: range.from, first: range.first, end: range.end, at: 0, isPoint: false, gap };
     if (this.excess === null) this.#listed = [...this.#listed, listed];
     return listed;
   }
@@ -332,6 +366,7 @@ export class Footprint {
 
   /** What to send. `what`: all of it, or only the reads, to learn whether they hold. */
   order(what: 'all' | 'reads'): Order {
+    const ranges = this.#listed === noRanges ? noRanges : this.#listed.filter((each) => isSeen(each) && !this.#becomesRead(each));
     const reads: Entry[] = [];
     const changes: Entry[] = [];
     for (const entry of this.#entries.values()) {
@@ -340,9 +375,23 @@ export class Footprint {
       if (entry.change !== null && what === 'all') changes.push(entry);
     }
     const plain = orderOf(reads.sort(byPartitionAndKey), changes.sort(byPartitionAndKey));
+    if (plain.operations !== null && this.hasRenewals) plain.level = levelOfRenewals;
     if (this.#claims !== undefined && changes.length > 0) plain.claims = this.#claims.flatFor(changes);
     const order = this.wantsResults ? { wantsResults: true, ...plain } : plain;
-    return this.#listed === noRanges ? order : withRanges(order, this.#listed.filter(isSeen));
+    return ranges.length === 0 ? order : withRanges(order, ranges);
+  }
+
+  /** A key is cheaper to validate than a range. The range stays if there is no room, or if the attempt has read another version too. */
+  #becomesRead({ isPoint, from: key, at }: Listed): boolean {
+    if (!isPoint || this.#entries.size >= limits.transactionKeysMax) return false;
+    const entry = this.#entries.get(key) ?? this.#newEntry(key);
+    if (entry.read === 'seen' || entry.read === 'presumed') return entry.value !== null && entry.version === at;
+    entry.read = 'seen';
+    entry.isCached = false;
+    entry.version = at;
+    entry.value = unread;
+    this.#entries.set(key, entry);
+    return true;
   }
 
   #enforceLimits(): void {
@@ -363,7 +412,7 @@ export class Footprint {
 }
 
 /** Of entries sorted by partition and key. */
-function orderOf(reads: readonly Entry[], changes: readonly Entry[]): Order & { claims?: (string | number)[] } {
+function orderOf(reads: readonly Entry[], changes: readonly Entry[]): Order & { claims?: (string | number)[]; level?: number } {
   const order = {
     reads: [] as (EncodedKey | Version)[], writes: [] as (EncodedKey | Value)[], operations: null as Operations | null,
     ranges: noRanges, partitions: [] as number[],
@@ -371,7 +420,9 @@ function orderOf(reads: readonly Entry[], changes: readonly Entry[]): Order & { 
   // Changes first: the home is the partition of the first of them, if there are any. Sorted, so equal partitions are neighbours.
   for (const { key, partition, change } of changes) {
     if (order.partitions.at(-1) !== partition) order.partitions.push(partition);
-    if (change?.kind === 'write') order.writes.push(key, change.value);
+    if (change?.kind === 'write' && change.isRenewal === true)
+      (order.operations ??= []).push(operationKinds.indexOf('renew'), key, change.value, null, null);
+    else if (change?.kind === 'write') order.writes.push(key, change.value);
     else for (const { kind, operand, min, max } of change?.operations ?? []) (order.operations ??= []).push(operationKinds.indexOf(kind), key, operand, min, max);
   }
   for (const { key, partition, version, value, change } of reads) {

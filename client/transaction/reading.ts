@@ -13,6 +13,7 @@ import { errorOf, remedyFor } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
+import { addNames, namesOf } from '../wire/messages/fields.ts';
 import { Tag, type Message } from '../wire/messages/messages.ts';
 import type { Key, Value, Version } from '../wire/messages/transaction.ts';
 
@@ -25,6 +26,8 @@ export interface Located {
 export interface Reader<L extends Located> {
   readonly deadlineAtMs: number;
   readonly trace?: CallTrace | null;
+  /** Whether a read of so many keys is all that the transaction does, so that the node can validate it at once. */
+  isOnlyRead?(keyCount: number): boolean;
   /** One more reading is under way; it ends with one call of the others, unless it is abandoned first. */
   readingBegins(reading: Reading<L>): void;
   /** Flat, as the reading's keys: version, value, ... */
@@ -39,6 +42,8 @@ type ReadTag = typeof Tag.get | typeof Tag.read;
 const readAttemptMs = 2_000;
 
 export class Reading<L extends Located> implements Exchange {
+  /** The node has validated the values as the commit of a read-only transaction would. */
+  isConfirmed = false;
   readonly #router: Router;
   readonly #tag: ReadTag;
   readonly #reader: Reader<L>;
@@ -84,6 +89,7 @@ export class Reading<L extends Located> implements Exchange {
     if (answer[0] === Tag.values) {
       this.#router.retries.succeeded();
       const [, , versionsAndValues] = answer;
+      this.isConfirmed = namesOf(answer)['isConfirmed'] === true;
       if (versionsAndValues.length > 0 && versionsAndValues.length <= 2 * this.#items.length) return this.#arrived(versionsAndValues);
     }
     if (answer[0] !== Tag.failed)
@@ -151,7 +157,8 @@ export class Reading<L extends Located> implements Exchange {
     const deadlineMs = Math.max(1, Math.ceil(Math.min(readAttemptMs, this.#reader.deadlineAtMs - this.#router.nowMs())));
     const keys: Key[] = [];
     for (const item of this.#items) keys.push(item.key);
-    return [this.#tag, request, deadlineMs, this.#router.epoch, keys];
+    const message: Message = [this.#tag, request, deadlineMs, this.#router.epoch, keys];
+    return this.#reader.isOnlyRead?.(keys.length) === true ? addNames(message, { confirm: true }) : message;
   }
 
   /** A transaction reads from one replica, because its commit validates what it has read. */

@@ -1,6 +1,8 @@
 /** The errors that end a transaction or one of its attempts. */
 import { inspect } from '../inspect.ts';
 import type { Key } from '../keys/keys.ts';
+import { decodeOf } from '../keys/stored.ts';
+import type { Value } from '../wire/messages/transaction.ts';
 import { BoundCrossed, DtpError } from '../wire/errors.ts';
 
 type Details = Record<string, unknown>;
@@ -44,4 +46,13 @@ export function functionHasEnded(): DtpError {
     'invalid-argument',
     'The transaction was used after its function has ended. Await everything inside the function.',
   );
+}
+
+/** The error for a stored value that an operation has refused, or the error of decoding it. */
+export function errorOverValue(key: Key | undefined, value: Value, errorFor: (found: unknown) => DtpError): unknown {
+  try {
+    return errorFor(decodeOf(key ?? '', value));
+  } catch (undecodable) {
+    return undecodable;
+  }
 }

@@ -28,11 +28,12 @@ import type { Phase } from './phase.ts';
 import { AttemptLists, type Lister } from '../ranges/attempt-lists.ts';
 import { Reading, type Reader } from './reading.ts';
 import type { Router } from '../connection/routing.ts';
-import { decodeOf } from '../keys/stored.ts';
 import type { Transaction, TransactionParts } from './transaction.ts';
 import type { TransactionSetup } from './transaction-setup.ts';
 import { joinedAttempts, TurnRequest } from './turn.ts';
-import { attemptWasAbandoned, boundCrossed, functionHasEnded, selfConflict, tooManyConflicts, wrongOperand } from './run-errors.ts';
+import {
+  attemptWasAbandoned, boundCrossed, errorOverValue, functionHasEnded, selfConflict, tooManyConflicts, wrongOperand,
+} from './run-errors.ts';
 import { DtpError } from '../wire/errors.ts';
 import { levelOfHolds } from '../wire/placement/hold-range.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
@@ -309,6 +310,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   }
 
   #send(): void {
+    if (this.#footprint.onlyRead === 'confirmed') return this.#resolve(undefined);
     if (!this.#footprint.hasChanges && !this.#footprint.hasReads) return this.#resolve(undefined);
     const commit = this.#commit('all');
     this.#phase = { at: 'committing', commit };
@@ -406,7 +408,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
         return boundCrossed(this.#losses.key, found, reason === AbortReason.boundMin ? 'min' : 'max');
       });
     }
-    if (reason === AbortReason.operand) return this.#failOverValue(value, (found) => wrongOperand(this.#losses.key, found));
+    if (reason === AbortReason.operand && !this.#footprint.isRenewed(key))
+      return this.#failOverValue(value, (found) => wrongOperand(this.#losses.key, found));
     // What the function threw, if it did, may be due to what it read, and that is not known to be true.
     this.#tryAgain(reason, carried, phase.at === 'checking' ? { cause: phase.thrown } : undefined);
   }
@@ -443,11 +446,18 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   commitFails(error: DtpError): void {
     if (this.#phase.at === 'checking') return this.#reject(this.#phase.thrown);
+    // An older node has returned since the attempt chose them. A rerun has none.
+    if (error.code === 'not-supported' && this.#footprint.hasRenewals) return this.#retryAfter(error);
     const repair = this.#setup.repair(error, this.#footprint);
     if (repair === undefined) return this.#reject(error);
     const phase: Phase = { at: 'completing' };
     this.#phase = phase;
     repair.then(() => this.#phase === phase && this.#retryAfter(error), (cause: unknown) => this.#phase === phase && this.#reject(cause));
+  }
+
+  /** A rerun commits as usual, because it may have a reservation to use. */
+  isOnlyRead(keyCount: number): boolean {
+    return this.#footprint.onlyRead === 'expected' && this.#attempts === 1 && keyCount === this.#footprint.keyCount;
   }
 
   readingBegins(reading: Reading<Entry>): void {
@@ -456,6 +466,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   readingArrives(reading: Reading<Entry>, versionsAndValues: readonly (Version | Value)[]): void {
     this.#drop(reading);
+    if (reading.isConfirmed) this.#footprint.onlyRead = 'confirmed';
     this.#active.arrived(reading.items, versionsAndValues);
   }
 
@@ -484,12 +495,6 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   /** The value is true, but what it was to be changed by may come from reads that were not. */
   #failOverValue(value: Value, errorFor: (found: unknown) => DtpError): void {
-    let error: unknown;
-    try {
-      error = errorFor(decodeOf(this.#losses.key ?? '', value));
-    } catch (undecodable) {
-      error = undecodable;
-    }
-    this.#failIfTrue(error);
+    this.#failIfTrue(errorOverValue(this.#losses.key, value, errorFor));
   }
 }

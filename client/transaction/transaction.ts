@@ -121,6 +121,12 @@ export class Transaction {
     return all;
   }
 
+  /** `getMany` for a function that does nothing else. @internal */
+  onlyGet(keys: readonly Key[]): Promise<unknown[]> {
+    this.#footprint.onlyRead = 'expected';
+    return this.getMany(keys);
+  }
+
   /** The value of a key with its version; `undefined` if the key is absent. */
   entry<Value>(key: TypedKey<Value, unknown>): Promise<VersionedValue<Value> | undefined>;
   entry<T = unknown>(key: Key): Promise<VersionedValue<T> | undefined>;
@@ -145,8 +151,8 @@ export class Transaction {
   }
 
   /** For layers: the rows behind `list` and `count`. @internal */
-  protected rowsOf(selector: Selector, options: RowOptions | undefined): Rows<Row> {
-    return this.#lists.list(selector, options);
+  protected rowsOf(selector: Selector, options: RowOptions | undefined, triesPoint = false): Rows<Row> {
+    return this.#lists.list(selector, options, triesPoint);
   }
 
   /** For layers: called after every change of a key. `seen` is the stored value, if the attempt has read one. @internal */
@@ -270,6 +276,11 @@ export class Transaction {
   /** For layers: `set` of an encoded value. @internal */
   writeValue(key: Key, value: Uint8Array): void {
     this.#write(key, value);
+  }
+
+  /** For layers: what the attempt has read and changed. @internal */
+  get footprint(): Footprint {
+    return this.#footprint;
   }
 
   /** For hooks: the attempt's change of a key that it has changed. @internal */

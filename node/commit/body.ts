@@ -34,6 +34,8 @@ export interface ParsedBody {
   readonly writeOffsets: readonly number[];
 }
 
+export type ReadSet = Pick<ParsedBody, 'readKeys' | 'readVersions' | 'ranges'>;
+
 /** The members of an ordered batch commit at consecutive versions, from the decision on (coordinator/batches.ts). */
 export const isOrdered = ({ writeOffsets }: ParsedBody): boolean => writeOffsets.length > 0;
 

@@ -68,6 +68,11 @@ export class SpaceRules {
     return id === undefined ? undefined : this.#rules.get(id);
   }
 
+  /** Whether this node knows of a schema version in force. */
+  isInForce(id: SpaceId | undefined): boolean {
+    return (this.get(id)?.record.version ?? 0) > 0;
+  }
+
   /** Takes a version of a record's system key. Only a restore deletes one, while the cluster is closed. */
   follow({ key, version, value }: Notice): void {
     const id = key.slice(spaceKeyPrefix.length);

@@ -1,4 +1,5 @@
 /** Serves clients' lists, counts, snapshots and watches: one page per request, with no state between requests. */
+import { spaceIdOfIndex } from '../../client/formats/space-record.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { limits } from '../../client/wire/limits.ts';
@@ -6,6 +7,7 @@ import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import { noPackedRows, summaryOf, unpackRows } from '../../client/wire/messages/packed-rows.ts';
 import {
+  levelOfLookups,
   NEWEST,
   RangeFlag,
   type GetAt,
@@ -15,7 +17,7 @@ import {
   type Watch,
 } from '../../client/wire/messages/range-messages.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
-import { rangeOfKeys } from '../../client/wire/placement/key-range.ts';
+import { contains, isSingleKey, rangeOfKeys } from '../../client/wire/placement/key-range.ts';
 import { versionAtTime } from '../../client/wire/version-lead.ts';
 import type { Client } from '../commit/client.ts';
 import type { HybridClock } from '../commit/clock.ts';
@@ -24,20 +26,23 @@ import { objectionToEpoch } from '../membership/client-view.ts';
 import type { Due } from '../store/history/due-queue.ts';
 import type { Page } from '../store/history/page.ts';
 import type { Horizon } from './horizon.ts';
-import { rowsBehind, type IndexRowsOptions } from './index-rows.ts';
+import { rowKeysIn, rowsBehind } from './index-rows.ts';
 import { staleMsIn, type LocalReads } from './local/local-reads.ts';
+import { LookupPage, type LookupPageOptions } from './lookup-page.ts';
 import { mergePacked } from './merge.ts';
 import type { ScanAnswers } from './scan-answers.ts';
 import { goneInWords, noRows, type ScanFailed, type Scans, type ScanWanted } from './scans.ts';
 import { readFilled } from './sparse-pages.ts';
+import { readUniqueEntry, type UniqueEntryOptions } from './unique-entry.ts';
 import type { Watches } from './watches.ts';
 import type { AdmittedReads } from '../admission/admitted-reads.ts';
 
 type Names = Readonly<Record<string, unknown>>;
 
-export interface ClientRangesOptions extends IndexRowsOptions {
-  readonly clock: Pick<HybridClock, 'wall' | 'wallMs' | 'lead'>;
-  readonly scans: Pick<Scans, 'read' | 'verify' | 'pendingCount'>;
+export interface ClientRangesOptions extends UniqueEntryOptions, LookupPageOptions {
+  readonly levels: { readonly current: number };
+  readonly clock: Pick<HybridClock, 'wall' | 'wallMs' | 'lead' | 'last'>;
+  readonly scans: Pick<Scans, 'read' | 'verify' | 'pendingCount' | 'proposal'>;
   readonly scanAnswers: Pick<ScanAnswers, 'holdsIn'>;
   readonly watches: Pick<Watches, 'add' | 'count' | 'countOf'>;
   readonly horizon: Pick<Horizon, 'hold' | 'holdMs' | 'windowMs'>;
@@ -86,7 +91,8 @@ export class ClientRanges {
     if (rejection !== null) return failed(...rejection);
     const has = (flag: number): boolean => (flags & flag) !== 0;
     const range = { from, to, first, end };
-    if (at === NEWEST && this.#options.scanAnswers.holdsIn(range).length > 0) client.reads?.releaseCapacity(request);
+    const isHeld = at === NEWEST && this.#options.scanAnswers.holdsIn(range).length > 0;
+    if (isHeld) client.reads?.releaseCapacity(request);
     const beganMs = nowMs();
     const deadlineAtMs = beganMs + Math.min(deadlineMs, limits.deadlineMsMax);
     const givesWay = has(RangeFlag.bulk) && pacer.hasForegroundWork;
@@ -103,24 +109,37 @@ export class ClientRanges {
     let fills = !givesWay;
     const scan = (wanted: ScanWanted): void =>
       fills ? readFilled(scans, nowMs, wanted, pageRowsMax) : scans.read(wanted);
-    const read = (deletesDue: boolean): void =>
-      scan({
+    const isAtLevel = Math.min(this.#options.levels.current, client.level ?? 0) >= levelOfLookups;
+    const space = withValues ? spaceIdOfIndex(from) : undefined;
+    const read = (deletesDue: boolean): void => {
+      const done = (page: Page<PackedRows>, rowsAt?: PackedRows): void => {
+        fills = false;
+        if (deletesDue && expiry.deletes(duesIn(page.rows, wallMs), deadlineAtMs, read, failed)) return;
+        if (space === undefined || !has(RangeFlag.indexRows)) return finish(page, rowsAt && { rowsAt });
+        finish(page, { indexRows: rowsBehind(rowKeysIn(page.rows, space), client, this.#options) });
+      };
+      const entries: ScanWanted = {
         range,
         at: at === NEWEST ? this.#options.timeline.startedAt : at,
         ...shape,
         isNewest: at === NEWEST,
         deadlineAtMs,
-        done: (page) => {
-          fills = false;
-          if (deletesDue && expiry.deletes(duesIn(page.rows, wallMs), deadlineAtMs, read, failed)) return;
-          finish(
-            page,
-            has(RangeFlag.indexRows) ? { indexRows: rowsBehind(page.rows, client, this.#options) } : undefined,
-          );
-        },
+        done: (page) => done(page),
         failed,
-      });
+      };
+      if (space === undefined || !isLookup(client, flags, entries)) return scan(entries);
+      const bringsRows = has(RangeFlag.lookup) && isAtLevel;
+      const mayRead = bringsRows ? (key: Key): boolean => client.mayRead?.(key) === true : null;
+      new LookupPage(this.#options, { space, entries, scanEntries: scan, mayRead, done }).read();
+    };
     const fallBack = (): void => scans.verify(at, range, deadlineAtMs, () => read(at === NEWEST), failed);
+    const triesEntry = has(RangeFlag.uniqueEntry) && space !== undefined && at === NEWEST && isAtLevel && !isHeld;
+    // The client's rights were checked for the range, which may be empty.
+    if (triesEntry && contains(range, from, this.#options.topology.partitionOf(from))) {
+      const done = (rows: PackedRows, names: Names): void => respond({ rows, upTo: 0, next: from }, names);
+      const isValidated = has(RangeFlag.indexRows);
+      return readUniqueEntry(this.#options, { client, space, key: from, isValidated, deadlineAtMs, done, fallBack });
+    }
     const staleMs = staleMsIn(message);
     if (staleMs === null) return fallBack();
     const use = (pages: Page<PackedRows>[]): boolean => {
@@ -243,6 +262,12 @@ export class ClientRanges {
     const { clock, horizon } = this.#options;
     return Math.max(atLeast, clock.wall - horizon.windowMs * ticksPerMs);
   }
+}
+
+/** For a range in an index. Released clients have no flag for a lookup outside a transaction. */
+function isLookup({ level = 0 }: Client, flags: number, { range, isNewest }: ScanWanted): boolean {
+  if (level >= levelOfLookups) return (flags & RangeFlag.lookup) !== 0;
+  return isNewest && (flags & RangeFlag.indexRows) === 0 && !isSingleKey(range);
 }
 
 /**

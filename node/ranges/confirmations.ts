@@ -6,7 +6,7 @@
 import { keyBehind, keyRange } from '../../client/wire/placement/key-range.ts';
 import { unpackRows } from '../../client/wire/messages/packed-rows.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
-import type { ListedRange, ParsedBody } from '../commit/body.ts';
+import type { ListedRange, ReadSet } from '../commit/body.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { ReadFailure, Reads } from '../commit/reads/quorum-reads.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -31,7 +31,7 @@ export class Confirmations {
     this.#options = options;
   }
 
-  confirm(body: ParsedBody, deadlineAtMs: number, done: Done, failed: Failed): void {
+  confirm(body: ReadSet, deadlineAtMs: number, done: Done, failed: Failed): void {
     const { topology, store, clock, reads, scans } = this.#options;
     const { readKeys, readVersions, ranges } = body;
     if (ranges.length === 0 && (readKeys.length === 1 || !store.past.isKept))
@@ -56,7 +56,7 @@ export class Confirmations {
 
   #confirmAt(
     at: Version,
-    { readKeys, readVersions, ranges }: ParsedBody,
+    { readKeys, readVersions, ranges }: ReadSet,
     deadlineAtMs: number,
     done: Done,
     failed: Failed,

@@ -24,12 +24,16 @@ export function cover(
   { topology, outbox }: { readonly topology: Topology; readonly outbox: Outbox },
   range: KeyRange,
   wanted: (group: Group) => number,
+  preferredFor = range.first,
 ): string[] {
   const groups = groupsIn(topology, range);
   const chosen = groups.some(({ members }) => members.includes(topology.self)) ? [topology.self] : [];
   for (const group of groups) {
     let missing = wanted(group) - group.members.filter((member) => chosen.includes(member)).length;
-    const preferred = groups.length === 1 ? topology.preferenceOf(range.first) : group.members;
+    const preferred =
+      groups.length === 1
+        ? topology.preferenceOf(topology.groupOf(preferredFor) === group ? preferredFor : range.first)
+        : group.members;
     for (const member of outbox.distances?.nearestFirst(group.members, preferred) ?? preferred) {
       if (!chosen.includes(member) && outbox.isUp(member) && missing-- > 0) chosen.push(member);
     }

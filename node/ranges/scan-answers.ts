@@ -5,6 +5,7 @@
  * Every write that ever commits at or below the timestamp has such votes from a majority. So in any majority that
  * answers, one replica voted before it closed the timestamp, has waited, and returns that version or a newer one.
  */
+import { spaceIdOfIndex } from '../../client/formats/space-record.ts';
 import { key as isKey, partitionList } from '../../client/wire/messages/field-types.ts';
 import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
@@ -16,6 +17,7 @@ import { TransientSet } from '../../client/wire/transient.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
 import { writersIn, type Writer } from '../commit/replica/range-locks.ts';
+import type { SpaceRules } from '../commit/space-rules.ts';
 import { invariant } from '../invariant.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -42,6 +44,7 @@ export interface ScanAnswersOptions {
   readonly clock: Pick<HybridClock, 'last' | 'now'>;
   readonly closedTimestamps: Pick<ClosedTimestamps, 'raise' | 'whenDurable' | 'servableUpTo'>;
   readonly gate: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
+  readonly spaceRules: Pick<SpaceRules, 'isInForce'>;
   readonly turnBudget: Pick<TurnBudget, 'run'>;
   readonly malformedKeys?: Pick<MalformedKeys, 'omitFrom'>;
   readonly pageRowsMax?: number;
@@ -205,7 +208,8 @@ export class ScanAnswers {
   #closeTimestamp(question: Question): void {
     const { closedTimestamps, ledger } = this.#options;
     const { range, at } = question;
-    closedTimestamps.raise(range.first, range.end, at);
+    if (range.only === undefined) closedTimestamps.raise(range.first, range.end, at);
+    else for (const partition of range.only.values()) closedTimestamps.raise(partition, partition + 1, at);
     closedTimestamps.whenDurable(at, (isDurable) => {
       if (!isDurable) return this.#decline(question, 'its disk is rejecting writes');
       const writers: Writer[] = question.limit === 0 ? [] : writersIn(ledger, range, at);
@@ -316,7 +320,9 @@ export class ScanAnswers {
         question,
         addNames(answer, { digests: digestsOf?.map((each) => digests.get(each) ?? null) }),
       );
-    this.#respond(question, omittedUpTo === undefined ? answer : addNames(answer, { omittedUpTo }));
+    const whole = omittedUpTo === undefined ? answer : addNames(answer, { omittedUpTo });
+    const isVersioned = since === null && this.#options.spaceRules.isInForce(spaceIdOfIndex(range.from));
+    this.#respond(question, isVersioned ? addNames(whole, { isVersioned }) : whole);
   }
 
   #outOfSyncIn(range: KeyRange): number[] {

@@ -51,12 +51,19 @@ export interface ScanWanted extends PageWanted {
   readonly replicaRowsMin?: number;
   /** Limits the scan to this node's partitions, and requests the digests of some. From feature level 4 on. */
   readonly ownPartitions?: { readonly digestsOf: readonly number[] };
+  /** For scans that should agree on a timestamp. They propose `at` itself, and prefer the same replicas: those for this partition. */
+  readonly partOf?: { readonly partition: number; readonly onAnswer: (from: string, page: ReplicaPage) => void };
   readonly deadlineAtMs: number;
   readonly done: (page: Page<PackedRows>, at: Version, digests?: ReplicaDigests) => void;
   readonly failed: ScanFailed;
 }
 
-interface Answer extends Page<PackedRows> {
+export interface ReplicaPage extends Page<PackedRows> {
+  /** The range is in an index, and the replica knows of a schema version in force for its space. */
+  readonly isVersioned: boolean;
+}
+
+interface Answer extends ReplicaPage {
   readonly at: Version;
   readonly unsure: ReadonlySet<number>;
   readonly gone: ReadonlySet<number>;
@@ -110,15 +117,20 @@ export class Scans {
     return this.#rounds.size;
   }
 
+  /** A timestamp that probably covers all acknowledged writes. */
+  proposal(atLeast: Version): Version {
+    const { store, clock } = this.#options;
+    return Math.max(atLeast, store.past.history.latest, clock.now - lag);
+  }
+
   /** Precondition: an `at` from a client has passed `verify`. */
   read(wanted: ScanWanted): void {
-    const { store, clock } = this.#options;
     const { at, isNewest, since, limit, range } = wanted;
     const tombstonesOf = since === null && limit > 0 && !isSingleKey(range) && !range.only ? [] : undefined;
     this.#begin(
       // A spread that is followed by a new property gets a new hidden class each time, which slows all its readers.
       Object.assign({}, wanted, { tombstonesOf }),
-      isNewest ? Math.max(at, store.past.history.latest, clock.now - lag) : at,
+      isNewest && wanted.partOf === undefined ? this.proposal(at) : at,
       isNewest,
       false,
     );
@@ -147,12 +159,12 @@ export class Scans {
 
   onScanned(from: string, message: Scanned): void {
     const [, request, at, timestamp, rows, upTo, next, unsure, gone, readableFrom] = message;
-    const { omittedUpTo: named = 0, digests } = namesOf(message);
+    const { omittedUpTo: named = 0, digests, isVersioned } = namesOf(message);
     const omittedUpTo = typeof named === 'number' ? named : Number.POSITIVE_INFINITY;
     const round = this.#rounds.get(request);
     if (round?.answers.get(from) !== 'awaited') return;
     this.#options.clock.observe(timestamp);
-    round.answers.set(from, {
+    const answer: Answer = {
       at,
       rows,
       upTo,
@@ -162,7 +174,10 @@ export class Scans {
       gone: setOf(gone),
       readableFrom,
       digests: Array.isArray(digests) ? digests : [],
-    });
+      isVersioned: isVersioned === true,
+    };
+    round.answers.set(from, answer);
+    round.wanted.partOf?.onAnswer(from, answer);
     this.#advance(round, unsure.length + gone.length > 0);
   }
 
@@ -216,8 +231,11 @@ export class Scans {
       rejection: tooFew,
     };
     this.#rounds.set(request, round);
-    const members = cover(this.#options, wanted.range, (group) =>
-      wanted.ownPartitions && !group.members.includes(topology.self) ? 0 : group.majority,
+    const members = cover(
+      this.#options,
+      wanted.range,
+      (group) => (wanted.ownPartitions && !group.members.includes(topology.self) ? 0 : group.majority),
+      wanted.partOf?.partition,
     );
     members.forEach((member, i) => this.#ask(round, member, allGiveValues || groups.length > 1 || i === 0));
     if (!this.#hasMajorities(round, (answer) => answer !== undefined)) this.#fail(round, ...tooFew);

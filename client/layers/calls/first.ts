@@ -1,4 +1,4 @@
-/** The first row of a selector. For a value of a unique index that takes two point reads, which cost less than a range read. */
+/** The first row of a selector. For a value of a unique index the node tries point reads, which cost less than a scan. */
 import { unboundedError } from '../../keys/index-span.ts';
 import { rowKeyIn, type Index } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
@@ -9,12 +9,15 @@ import { refuseUnknown, type OperationOptions, type ReadOptions } from '../../op
 import { requireBuilt } from '../../ranges/index-state.ts';
 import { present } from '../../ranges/instant.ts';
 import { readOptionNames, staleMsOf } from '../../ranges/local-get.ts';
-import { rowOfEntry } from '../../ranges/lookup.ts';
+import { lookupSource, rowOfEntry } from '../../ranges/lookup.ts';
+import { asking } from '../../ranges/page-call.ts';
+import { Pager } from '../../ranges/pages.ts';
 import type { Stored } from '../../ranges/point-read.ts';
-import type { Row } from '../../ranges/rows.ts';
-import type { Selector } from '../../ranges/selector.ts';
+import { Rows, type Row } from '../../ranges/rows.ts';
+import { select, type Selector } from '../../ranges/selector.ts';
 import { routerOf } from '../../router-of.ts';
 import { GetCall } from '../../transaction/single.ts';
+import { RangeFlag } from '../../wire/messages/range-messages.ts';
 import type { Handle } from '../handle.ts';
 
 const warned = new WeakSet<Index>();
@@ -29,21 +32,25 @@ export async function first(
   const { timeoutMs, signal } = options;
   const lookup = lookupOf(selector);
   if (lookup !== undefined) checkBounds(db, lookup);
-  const holder =
-    lookup?.isOfOneValue === true && staleMs === undefined
-      ? await holderOf(db, lookup, { timeoutMs, signal })
-      : undefined;
-  // Without a holder, longer compound values may still start with the given parts.
-  return holder ?? (await db.list(selector, { timeoutMs, signal, staleMs, limit: 1 }).toArray())[0];
+  if (lookup?.isOfOneValue !== true || staleMs !== undefined)
+    return (await db.list(selector, { timeoutMs, signal, staleMs, limit: 1 }).toArray())[0];
+  const [router, calls] = [routerOf(db), { timeoutMs, signal }];
+  // A node in this thread answers point reads without any message.
+  const holder = router.directRead === undefined ? undefined : await holderOf(db, lookup, calls);
+  if (holder !== undefined) return holder;
+  const { range } = select(selector, router.view.partitions);
+  const scan = { range, moment: present, flags: RangeFlag.lookup, triesPoint: true };
+  const source = lookupSource(router, lookup, new Pager(router, asking(router, calls), scan), present, calls);
+  return (await new Rows(source, { limit: 1 }).next()).value;
 }
 
 /** `first(user.by.token(body.token))` finds some user if the request has an object in place of the token. */
-function checkBounds(db: Handle<unknown>, { index, bounds, form }: LookupDefinition): void {
+export function checkBounds(db: Handle<unknown>, { index, bounds, form }: LookupDefinition, method = 'db.first'): void {
   if (bounds === 'unnamed') throw unboundedError(index, 'first');
   if (bounds === 'none' || form !== 'either' || !index.isUnique || warned.has(index)) return;
   warned.add(index);
   routerOf(db).environment.warn?.(
-    `db.first was given bounds for the unique ${index.label}. If they came from a request, that request can find any row. ` +
+    `${method} was given bounds for the unique ${index.label}. If they came from a request, that request can find any row. ` +
       'Use .equals(value) for a value, and .range(bounds) where bounds are intended.',
   );
 }

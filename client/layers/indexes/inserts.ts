@@ -21,9 +21,10 @@ const waits = new WeakMap<Router, WeakMap<SpaceDefinition, number>>();
 
 /** The inserts of one attempt. */
 export class Inserts {
+  /** Whether the attempt may risk a rerun to save a read. */
+  readonly mayPresume: boolean;
   readonly #tx: Transaction;
   readonly #waits: WeakMap<SpaceDefinition, number>;
-  readonly #mayPresume: boolean;
   /** By space: whether any of the keys that were read existed. */
   readonly #existed = new Map<SpaceDefinition, boolean>();
 
@@ -33,13 +34,13 @@ export class Inserts {
     this.#waits = waits.get(router) ?? new WeakMap();
     waits.set(router, this.#waits);
     // A rerun of a joined transaction repeats its work in the other databases.
-    this.#mayPresume =
+    this.mayPresume =
       attempt.number <= presumingAttemptsMax && attempt.attemptsLeft >= attemptsLeftMin && !joinedAttempts.has(attempt);
   }
 
   /** Call it for a key that the attempt will set. If it returns false, the caller must read the key. */
   presumesNew(space: SpaceDefinition, key: Key): boolean {
-    if (this.#mayPresume && this.#waits.get(space) === 0 && this.#tx.presumeAbsent(key)) return true;
+    if (this.mayPresume && this.#waits.get(space) === 0 && this.#tx.presumeAbsent(key)) return true;
     if (this.#existed.size === 0) this.#tx.attempt().afterOutcome((outcome) => this.#learn(outcome));
     if (!this.#existed.has(space)) this.#existed.set(space, false);
     this.#tx.committedValue(key).then(

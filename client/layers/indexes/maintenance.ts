@@ -1,9 +1,4 @@
-/**
- * Updates the indexes of the rows that a transaction changes, just before its commit.
- *
- * All entries of a row are written with it, even unchanged ones. That keeps their expiry equal to the row's, and lookups
- * rely on it (ranges/lookup.ts).
- */
+/** Updates the indexes of the rows that a transaction changes, just before its commit. */
 import { isDeepStrictEqual } from 'node:util';
 import { otherFormOf } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
@@ -20,6 +15,7 @@ import { requireEntries } from './entry-check.ts';
 import { entriesOf, entryValue, knownEntriesOf } from './entries.ts';
 import { markIfEmpty } from './first-write.ts';
 import { Inserts } from './inserts.ts';
+import { UnchangedEntries } from './unchanged-entries.ts';
 import { Claims, holderOf, requireFree } from './unique.ts';
 
 type ChangedRows = Map<EncodedKey, Key>;
@@ -55,6 +51,7 @@ export function rowsChangedBy(tx: Transaction): ReadonlyMap<EncodedKey, Key> {
 async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedRows): Promise<void> {
   const claims = new Claims();
   const inserts = new Inserts(routerOf(db), tx);
+  const unchanged = new UnchangedEntries(routerOf(db), tx, inserts.mayPresume);
   const plans = await Promise.all(
     [...rows].map(async ([row, key]) => {
       const given = spaceOf(key) as SpaceDefinition;
@@ -71,16 +68,26 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
       // An error must not rest on a presumption, and that for an oversized value depends on the old row.
       const mayBeNew = value !== null && oversized.length === 0 && !tx.hasRead(key);
       const isNew = mayBeNew && inserts.presumesNew(space, key);
-      const mayBeTaken = mayBeNew ? unique.filter(([, entry]) => !inserts.presumesNew(space, entry.key)) : unique;
+      const mayBeTaken = mayBeNew ? unique.filter(([, entry]) => !inserts.presumesNew(space, entry.key)) : [];
       const [before] = await Promise.all([
-        isNew ? { value: null } : tx.committedValue(key),
+        isNew ? { version: 0, value: null } : tx.committedValue(key),
         admission === undefined && markIfEmpty(db, space),
         ...mayBeTaken.map((entry) => requireFree(tx, space, row, entry)),
       ]);
       const oversizedBefore: DtpError[] = [];
-      const obsolete = [...knownEntriesOf(space, row, before.value, indexes, oversizedBefore)].filter(
-        ([encoded]) => !entries.has(encoded),
+      const former = knownEntriesOf(space, row, before.value, indexes, oversizedBefore);
+      const obsolete = [...former].filter(([encoded]) => !entries.has(encoded));
+      if (unchanged.mayStay(space, admission, before, value))
+        for (const [encoded, { index }] of former) if (!index.isOfTable) entries.delete(encoded);
+      const unchecked = mayBeNew ? [] : unique.filter(([encoded]) => entries.has(encoded));
+      const renewed = new Set(
+        unchecked.map(([encoded]) => encoded).filter((each) => former.has(each) && unchanged.mayRenew),
       );
+      await Promise.all([
+        ...unchecked.filter(([encoded]) => !renewed.has(encoded)).map((entry) => requireFree(tx, space, row, entry)),
+        // The holders are needed below, and share this round trip.
+        ...obsolete.filter(([, { index }]) => index.isUnique).map(([, entry]) => tx.committedValue(entry.key)),
+      ]);
       if (before.value !== null && value !== null) warnOfErasedFields(routerOf(db), key, value);
       if (admission?.checksEntries === true)
         await requireEntries(routerOf(db), tx, space, admission, row, before.value);
@@ -95,9 +102,12 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
           if (other !== undefined) tx.delete(decodeParts(other));
         }),
       );
-      return { entries, value: entryValue(row, value) };
+      return { entries, renewed, value: entryValue(row, value) };
     }),
   );
   // After all deletions, because one row may take the unique value that another gives up.
-  for (const plan of plans) if (plan) for (const { key } of plan.entries.values()) tx.writeValue(key, plan.value);
+  for (const plan of plans)
+    plan?.entries.forEach(({ key }, encoded) =>
+      plan.renewed.has(encoded) ? tx.footprint.renew(key, plan.value) : tx.writeValue(key, plan.value),
+    );
 }

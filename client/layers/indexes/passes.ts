@@ -26,7 +26,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { limits } from '../../wire/limits.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
-import { withFixedExpiry } from '../../wire/values/expiry.ts';
+import { dueMsOf, withFixedExpiry } from '../../wire/values/expiry.ts';
 import type { Handle } from '../handle.ts';
 import { entryValue, storedEntriesOf, type Entries } from './entries.ts';
 import { Claims, requireFree } from './unique.ts';
@@ -250,6 +250,8 @@ export interface StaleEntry {
   readonly inOtherForm?: EncodedKey | undefined;
   /** The row has not changed since the entry was written, so the entry is from another definition. */
   readonly isOfOtherDefinition?: boolean;
+  /** The row exists with the entry's expiry, so the entry is not left over from a row that has expired. */
+  readonly hasRow?: boolean;
 }
 
 /** `entriesOf` gives undefined for a row whose entries are not known. */
@@ -271,7 +273,8 @@ export async function staleAmong(
     for (const entry of byRow.get(key) ?? []) {
       if (produced?.has(entry.key) !== false) continue;
       const inOtherForm = produced.has(otherFormOf(entry.key, key) ?? entry.key) ? key : undefined;
-      stale.push({ entry, inOtherForm, isOfOtherDefinition: inOtherForm === undefined && version <= entry.version });
+      const hasRow = dueMsOf(entry.value, entry.version) === dueMsOf(value, version);
+      stale.push({ entry, inOtherForm, hasRow, isOfOtherDefinition: inOtherForm === undefined && version <= entry.version });
     }
     byRow.delete(key);
   });
@@ -291,7 +294,7 @@ export async function removeStale(job: Job, stale: readonly StaleEntry[]): Promi
   if (stale.length === 0) job.afterStep();
 }
 
-/** Every write of a row writes all of its entries, so an entry that is unchanged is still stale. */
+/** A write that gives a row a value also writes its entry, so an entry that is unchanged is still stale. */
 async function removeStep({ db, space }: Job, tx: Transaction, stale: readonly StaleEntry[]): Promise<number> {
   const inOtherForm = new Set<EncodedKey>();
   let removed = 0;

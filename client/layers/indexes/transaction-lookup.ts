@@ -19,7 +19,7 @@ import {
   type Trust,
 } from '../../ranges/index-state.ts';
 import { checkLookup } from '../../ranges/index-warnings.ts';
-import { lookupPageRows, missingEntryOf, rowOfEntry, type Target } from '../../ranges/lookup.ts';
+import { lookupPageRows, missingEntryOf, mustMatch, rowOfEntry, type Target } from '../../ranges/lookup.ts';
 import type { Stored } from '../../ranges/point-read.ts';
 import { flagsOf, rowOptionNames, type Row, type RowOptions, type Rows } from '../../ranges/rows.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
@@ -37,16 +37,19 @@ export function lookUp(
   router: Router,
   tx: Transaction,
   lookup: LookupDefinition,
-  listEntries: (options: RowOptions) => Rows<Row>,
+  listEntries: (options: RowOptions, triesPoint: boolean) => Rows<Row>,
   options: RowOptions = {},
 ): Rows<Row> {
   refuseUnknown(options, rowOptionNames, 'the options of tx.list');
   flagsOf(options);
   const { reverse = false, pageSize = lookupPageRows, limit = pageSize } = options;
   const comesBefore = (a: EncodedKey, b: EncodedKey): boolean => (reverse ? a > b : a < b);
-  const committed = listEntries({ reverse, pageSize: Math.max(1, Math.min(pageSize, limit)) || 1 });
-  const changed = new Set(rowsChangedBy(tx).keys());
   const attempt = tx.attempt();
+  // A rerun asks a majority, because a lagging replica may be why the attempt lost. `onInvalid` would get a skipped row twice.
+  const triesPoint =
+    lookup.isOfOneValue && options.limit === 1 && !reverse && attempt.number === 1 && options.onInvalid === undefined;
+  const committed = listEntries({ reverse, pageSize: Math.max(1, Math.min(pageSize, limit)) || 1 }, triesPoint);
+  const changed = new Set(rowsChangedBy(tx).keys());
   const ownEntries = pendingEntries(tx, lookup);
   ownEntries.catch(() => {}); // The first page reports it, if the caller asks for one.
   let own: Found[] | null = null;
@@ -61,6 +64,7 @@ export function lookUp(
     if (!isStillTrusted(router, trust)) trust = await trustNow();
     if (trust === null || tx.moment.at !== NEWEST || !isVersioned(lookup, trust)) return;
     // A later version can write rows without touching these entries, so the commit validates the state too.
+    if (attempt.number === 1) tx.footprint.offer([encodeKey(lookup.index.stateKey), trust.version, trust.value]);
     const state = await tx.get(lookup.index.stateKey);
     if (!serves(state, lookup)) throw notBuilt(lookup, state, tx.moment);
   };
@@ -75,7 +79,11 @@ export function lookUp(
     while (entries.length < count && !isDone) {
       const next = await committed.next();
       if (next.done === true) isDone = true;
-      else entries.push([encodeKey(next.value.key), rowKeyIn(lookup.space.name, next.value.value), next.value.version]);
+      else {
+        const { key, value, version, expiresAt } = next.value;
+        const upTo = expiresAt === undefined && mustMatch(lookup, trust) ? Infinity : version;
+        entries.push([encodeKey(key), rowKeyIn(lookup.space.name, value), upTo]);
+      }
     }
     await confirm();
     // The transaction does not wait for the checks, because it may hold a reservation.

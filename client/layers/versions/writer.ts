@@ -37,6 +37,8 @@ export class SpaceWriter {
   /** A node has refused this version a write over a newer row. Up to it, transactions read the rows that they replace. */
   outdatedVersion = 0;
   writes = 0;
+  /** When the handle last asked whether a migration has ended. */
+  askedAtMs = -Infinity;
   /** For write-warnings.ts. */
   checkedAtMs = -Infinity;
   isCheckingIndexes = false;

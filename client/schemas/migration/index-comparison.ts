@@ -4,6 +4,7 @@
  * Reading the entries of each row would cost as much as writing them. So a scan of the rows and a scan of the entries are summed
  * up in buckets first. Sums also differ where the application has written between the scans, so those buckets are compared exactly.
  */
+import { isBuiltState } from '../../keys/index-states.ts';
 import { rowKeyIn, type Index } from '../../keys/indexes.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
@@ -55,11 +56,13 @@ export class IndexComparison {
       const page = { rows: rows.filter(({ key }) => this.#mayDiffer(key)), moment };
       if ((await firstMissedOf(routerOf(db), { space, index }, page, calls)) !== undefined) return false;
     }
+    // Under a version no write leaves an entry behind, and a row can be newer than its entries.
+    const isEnforced = isBuiltState(await db.get(index.stateKey, calls));
     // If an earlier version gives a row more entries, its lookups would miss the rows that this one writes.
     for await (const { rows, moment } of pagesOf(entries)) {
       const page = { rows: rows.filter((entry) => this.#mayDiffer(rowOf(entry))), moment };
       const stale = await staleAmong({ db, space, calls }, page, ({ key, value }) => entriesIfKnown(space, key, value));
-      if (stale.some((entry) => entry.isOfOtherDefinition === true)) return false;
+      if (stale.some((entry) => entry.isOfOtherDefinition === true || (isEnforced && entry.hasRow === true))) return false;
     }
     return true;
   }

@@ -12,6 +12,8 @@ export const NEWEST = -1;
 
 /** From this level on, nodes serve `getAt`, and a `scan` may be limited to some keys. */
 export const levelOfGetAt = 5;
+/** From this level on, nodes confirm a `read` on request, and answer lookups with their rows. */
+export const levelOfLookups = 6;
 
 /**
  * Bits. `bulk`: a page of a long read, which yields to commits. `hold`: all nodes keep the timestamp readable for `holdMs`.
@@ -33,6 +35,10 @@ export const RangeFlag = {
   indexRows: 512,
   /** The watch accepts deletions of absent keys, so the node need not look up what each deletion replaced. */
   voidDeletions: 1_024,
+  /** The range holds index entries. The timestamp must cover their rows, and the answer may include the rows at that timestamp. */
+  lookup: 2_048,
+  /** If the key `from` exists, the answer may have only that entry, and no timestamp. */
+  uniqueEntry: 4_096,
 } as const;
 
 /** A `KeyRange`. */

@@ -48,12 +48,15 @@ export type Body = [
 /**
  * Atomic operations, flat: kind, key, operand, min, max. The operand and bounds are encoded values; null means no
  * bound. `expire` gives the stored value the operand's expiry, and `replace` gives the operand the stored value's.
+ * `renew` writes the operand unless the key has another value, apart from the expiry.
  */
 export type Operations = (number | Key | Value)[];
-export const operationKinds = ['add', 'min', 'max', 'expire', 'replace'] as const;
+export const operationKinds = ['add', 'min', 'max', 'expire', 'replace', 'renew'] as const;
 export type OperationKind = (typeof operationKinds)[number];
 /** A coordinator of a lower feature level does not know `expire` and `replace`. */
 export const levelOfExpiryOperations = 3;
+/** A coordinator of a lower feature level does not know `renew`. */
+export const levelOfRenewals = 6;
 /** Fields per operation in `Operations`. */
 export const operationStride = 5;
 

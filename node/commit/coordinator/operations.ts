@@ -42,9 +42,12 @@ export function operationKeys(operations: Operations): Key[] {
   return distinct(keys);
 }
 
-/** Whether one of the operations is a `replace`. Its caller is told the version, as that of a `set` is. */
+/** Whether one of the operations is a `replace` or a `renew`. Its caller is told the version, as that of a `set` is. */
 export function replacesValue(operations: Operations): boolean {
-  for (let i = 0; i < operations.length; i += operationStride) if (operationKinds[operations[i] as number] === 'replace') return true;
+  for (let i = 0; i < operations.length; i += operationStride) {
+    const kind = operationKinds[operations[i] as number];
+    if (kind === 'replace' || kind === 'renew') return true;
+  }
   return false;
 }
 
@@ -63,6 +66,12 @@ export function applyOperations(operations: Operations, entryOf: (key: Key) => {
     }
     const present = writes.get(key) ?? null;
     const clash = (reason: Clash['reason']): Applied => ({ reads, writes, clash: { reason, key, value: present, version: entry.version } });
+    if (operationKinds[kind] === 'renew') {
+      if (operandBytes === null || Buffer.compare(withoutExpiry(present ?? operandBytes), withoutExpiry(operandBytes)) !== 0)
+        return clash(AbortReason.operand);
+      writes.set(key, operandBytes);
+      continue;
+    }
     const stored = present === entry.value ? entry : null;
     const own = schemaVersionOf(operandBytes);
     const row = present === null ? own : schemaVersionOf(present);

@@ -4,23 +4,13 @@
  */
 import { EventKind } from '../../../client/wire/messages/events.ts';
 import { AbortReason } from '../../../client/wire/messages/messages.ts';
-import type { Key } from '../../../client/wire/messages/transaction.ts';
-import type { ParsedBody } from '../body.ts';
-import type { ReadFailure } from '../reads/quorum-reads.ts';
+import type { Confirmer } from '../reads/read-rounds.ts';
 import type { CommitAnswers } from './commit-answers.ts';
 import type { CommitTrace } from './commit-trace.ts';
 import type { CommitSteps, PendingCommit } from './pending-commit.ts';
 
 export interface ReadOnlyCommitsOptions {
-  /** See ranges/confirmations.ts. */
-  readonly confirmations: {
-    confirm(
-      body: ParsedBody,
-      deadlineAtMs: number,
-      done: (stale: { key: Key | null } | null) => void,
-      failed: (why: ReadFailure) => void,
-    ): void;
-  };
+  readonly confirmations: Confirmer;
   readonly isBlocked: (commit: PendingCommit) => boolean;
   /** Whether this replica has a change of what the commit has read. */
   readonly isStaleHere: (commit: PendingCommit) => boolean;

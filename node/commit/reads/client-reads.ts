@@ -9,7 +9,9 @@
 import type { ErrorCode } from '../../../client/wire/errors.ts';
 import { hasExpiry } from '../../../client/wire/values/expiry.ts';
 import { limits } from '../../../client/wire/limits.ts';
+import { addNames, namesOf } from '../../../client/wire/messages/fields.ts';
 import { Tag, type Get, type Read } from '../../../client/wire/messages/messages.ts';
+import { levelOfLookups } from '../../../client/wire/messages/range-messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
 import { objectionToEpoch } from '../../membership/client-view.ts';
 import type { Topology } from '../../membership/topology.ts';
@@ -20,13 +22,15 @@ import { firstThatFit } from './answer-values.ts';
 import { duesOf, type Expirer } from './expirer.ts';
 import { damageOfOnlyNode } from './lone-damage.ts';
 import type { ReadEntry, ReadFailure, Reads } from './quorum-reads.ts';
+import type { Confirmer } from './read-rounds.ts';
 import { byKey, waiting } from '../../store/cold-reads.ts';
 
 export interface ClientReadsOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'entry' | 'syncState' | 'versions' | 'cold' | 'head'>;
+  readonly store: Pick<Store, 'entry' | 'syncState' | 'versions' | 'cold' | 'head' | 'format'>;
   readonly reads: Pick<Reads, 'get' | 'getAlone' | 'pendingCount' | 'waitsForHolds'>;
   readonly blocked: Pick<BlockedView, 'inTheWayOf' | 'isHeld'>;
+  readonly confirmations: Confirmer;
   readonly expiry?: Expirer;
   readonly nowMs: () => number;
   /** May other replicas have newer versions because this node was away? */
@@ -131,7 +135,23 @@ export class ClientReads {
       const entries = keys.map((_, i) => ({ version: (values[2 * i] ?? 0) as Version, value: (values[2 * i + 1] ?? null) as Value }));
       if (this.#deletesFirst(client, request, keys, entries, this.#deadlineAtMs(deadlineMs))) return;
     }
+    const isWhole = isInSync && keys.length > 0 && values.length === 2 * keys.length;
+    if (isWhole && namesOf(message)['confirm'] === true && !this.#isFull && store.format.level >= levelOfLookups)
+      return this.#confirm(client, message, values);
     client.send(isInSync ? [Tag.values, request, values] : [Tag.failed, request, 'unavailable', this.#outOfSyncInWords]);
+  }
+
+  /** Does what the commit of a read-only transaction would do next. If that fails, the client gets an ordinary answer, and commits. */
+  #confirm(client: Client, message: Read, values: (Version | Value)[]): void {
+    const [, request, deadlineMs, epoch, readKeys] = message;
+    const { confirmations, reads, blocked } = this.#options;
+    if (reads.waitsForHolds(readKeys, () => this.onRead(client, message))) return;
+    const fallBack = (): void => this.onRead(client, [Tag.read, request, deadlineMs, epoch, readKeys]);
+    if (blocked.inTheWayOf(readKeys) !== null) return fallBack();
+    const readVersions = readKeys.map((_, i) => values[2 * i] as Version);
+    const done = (stale: object | null): void =>
+      (stale === null ? client.send(addNames([Tag.values, request, values], { isConfirmed: true })) : fallBack());
+    confirmations.confirm({ readKeys, readVersions, ranges: [] }, this.#deadlineAtMs(deadlineMs / 4), done, fallBack);
   }
 
   get #isFull(): boolean {

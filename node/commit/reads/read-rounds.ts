@@ -1,6 +1,7 @@
 /** The state of a read while the node queries the replicas. */
 import type { Message } from '../../../client/wire/messages/messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
+import type { ReadSet } from '../body.ts';
 import type { KeyState } from './key-state.ts';
 
 export interface ReadEntry {
@@ -10,6 +11,16 @@ export interface ReadEntry {
 
 /** Why a read failed. `unavailable`: fewer than a majority of replicas are connected. */
 export type ReadFailure = 'timeout' | 'wrongView' | 'unavailable';
+
+/** See ranges/confirmations.ts. */
+export interface Confirmer {
+  confirm(
+    reads: ReadSet,
+    deadlineAtMs: number,
+    done: (stale: { key: Key | null } | null) => void,
+    failed: (why: ReadFailure) => void,
+  ): void;
+}
 
 export interface Round {
   readonly epoch: number;

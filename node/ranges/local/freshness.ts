@@ -14,7 +14,7 @@ import type { Key, Version } from '../../../client/wire/messages/transaction.ts'
 import { endOfKeys } from '../../../client/wire/placement/key-range.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
-import type { ReplicaDigests, Scans } from '../scans.ts';
+import { noRows, type ReplicaDigests, type Scans } from '../scans.ts';
 import { digestsAt } from './digests-at.ts';
 import { waiting } from '../../store/cold-reads.ts';
 
@@ -45,6 +45,9 @@ interface Knowledge {
   readonly completeFrom: Map<number, Version>;
   /** The finished scans, roughly oldest first. */
   readonly samples: Sample[];
+  /** The same for scans that only find a timestamp for all partitions. */
+  readonly clusterSamples: Sample[];
+  clusterScansRunning: number;
   /** All changes up to here are installed. */
   upTo: Version;
   scansRunning: number;
@@ -75,6 +78,7 @@ export class Freshness {
   /** The shortest interval that a reader has needed lately. */
   #demand = { intervalMs: intervalMsMax, atMs: -Infinity };
   #readAtMs = -Infinity;
+  #lookedUpAtMs = -Infinity;
   #scannedAtMs = -Infinity;
 
   constructor(options: FreshnessOptions) {
@@ -82,20 +86,24 @@ export class Freshness {
   }
 
   /** Starts the scans, or keeps them running. */
-  want(staleMs: number): void {
+  want(staleMs: number, isLookup = false): void {
     const atMs = (this.#readAtMs = this.#options.machineClock.monotonicMs());
+    if (isLookup) this.#lookedUpAtMs = atMs;
     const intervalMs = intervalMsFor(staleMs);
     if (intervalMs <= this.#demand.intervalMs || atMs - this.#demand.atMs > idleMs) this.#demand = { intervalMs, atMs };
   }
 
   /** Null if there are none. Without `staleMs`, any age will do. Ask again after reading, which may find damage. */
-  spanOf(partitions: readonly number[], staleMs: number | null): Span | null {
-    const { topology, store } = this.#options;
+  spanOf(partitions: readonly number[], staleMs: number | null, isLookup = false): Span | null {
+    const { store } = this.#options;
     const known = this.#current();
     if (known === null) return null;
     const ageMsOf = this.#ages();
     const isFresh = (sample: Sample): boolean => ageMsOf(sample) <= clockRateMin * (staleMs as number);
     let least = staleMs === null ? 0 : (known.samples.find(isFresh)?.at ?? Infinity);
+    // An update need not write the index, and its row may be in any partition.
+    if (isLookup && staleMs !== null && !this.#hasAllPartitions)
+      least = Math.max(least, known.clusterSamples.find(isFresh)?.at ?? Infinity);
     for (const partition of partitions)
       least = Math.max(
         least,
@@ -103,8 +111,7 @@ export class Freshness {
         store.past.history.readableFrom(partition),
       );
     if (least > known.upTo) return null;
-    if (staleMs === null || topology.own.length === topology.view.partitions)
-      return { least, preferred: known.upTo, most: known.upTo };
+    if (staleMs === null || this.#hasAllPartitions) return { least, preferred: known.upTo, most: known.upTo };
     // A lookup reads its rows from other nodes at this timestamp, so their scans should have reached it.
     const settled = known.samples.findLast((sample) => ageMsOf(sample) >= 3 * intervalMsFor(staleMs));
     return { least, preferred: Math.max(least, settled?.at ?? 0), most: known.upTo };
@@ -121,6 +128,8 @@ export class Freshness {
         losses: store.syncState.losses,
         completeFrom: new Map(),
         samples: [],
+        clusterSamples: [],
+        clusterScansRunning: 0,
         upTo: clock.now,
         scansRunning: 0,
         comparisons: 0,
@@ -128,9 +137,34 @@ export class Freshness {
       if (known.scansRunning >= scansRunningMax) return;
       known.scansRunning++;
       this.#scannedAtMs = monotonicMs;
-      const sample = { monotonicMs, wallMs: machineClock.wallMs(), at: Math.max(known.upTo, store.past.newest) };
+      const at = Math.max(known.upTo, store.past.newest, known.clusterSamples.at(-1)?.at ?? 0);
+      const sample = { monotonicMs, wallMs: machineClock.wallMs(), at };
+      if (monotonicMs - this.#lookedUpAtMs <= idleMs && !this.#hasAllPartitions) this.#sampleCluster(known, sample);
       this.#scan(known, sample, { isNewest: true, since: known.upTo, resume: null, withValues: false });
     }
+  }
+
+  get #hasAllPartitions(): boolean {
+    const { topology } = this.#options;
+    return topology.own.length === topology.view.partitions;
+  }
+
+  #sampleCluster(known: Knowledge, { monotonicMs, wallMs, at: atLeast }: Sample): void {
+    const { topology, scans } = this.#options;
+    if (known.clusterScansRunning >= scansRunningMax) return;
+    known.clusterScansRunning++;
+    scans.read({
+      ...noRows,
+      range: { from: '', to: endOfKeys, first: 0, end: topology.view.partitions },
+      at: atLeast,
+      isNewest: true,
+      deadlineAtMs: monotonicMs + scanMsMax,
+      failed: () => void known.clusterScansRunning--,
+      done: (_page, at) => {
+        known.clusterScansRunning--;
+        if (known.clusterSamples.push({ monotonicMs, wallMs, at }) > samplesMax) known.clusterSamples.shift();
+      },
+    });
   }
 
   /** The monotonic clock stops while a machine is suspended, and the wall clock can be set back, so the greater age counts. */

@@ -1,4 +1,5 @@
 /** A replica's side of a local read: rows of its own copy, and the timestamps at which they are correct. It never waits for a lock. */
+import { isIndexKey } from '../../../client/formats/space-record.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import { fieldsOf } from '../../../client/wire/messages/fields.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
@@ -40,8 +41,8 @@ export class LocalAnswers {
       outbox,
       store: { cold },
     } = this.#options;
-    const { request, staleMs, keys } = fieldsOf(message);
-    freshness.want(staleMs);
+    const { request, staleMs, keys, from } = fieldsOf(message);
+    freshness.want(staleMs, isIndexKey(from));
     const session = this.#sessionsEnded.get(requester);
     const inTurn = (): void => turnBudget.run(respond, keys.length);
     const respond = (): void => {
@@ -59,8 +60,9 @@ export class LocalAnswers {
 
   #answer(message: ReadLocal): LocalRows | null {
     const { topology, freshness } = this.#options;
-    const { request, epoch, partitions, staleMs, at: wantedAt, keys } = fieldsOf(message);
-    const span = epoch === topology.epoch ? freshness.spanOf(partitions, wantedAt === NEWEST ? staleMs : null) : null;
+    const { request, epoch, partitions, staleMs, at: wantedAt, keys, from } = fieldsOf(message);
+    const bound = wantedAt === NEWEST ? staleMs : null;
+    const span = epoch === topology.epoch ? freshness.spanOf(partitions, bound, isIndexKey(from)) : null;
     if (span === null) return null;
     const at = wantedAt === NEWEST ? span.preferred : wantedAt;
     if (at < span.least || at > span.most) return null;

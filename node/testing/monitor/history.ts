@@ -209,6 +209,7 @@ export class History {
         if (question !== null && this.#connections.get(question) !== observed.connection) return;
         // No message says in which of the two ways a node has answered that has come or gone.
         this.answered = question?.isRead === true && question.keys.some((key) => this.#hasMoved(from, key)) ? null : question;
+        if (question !== null && 'isConfirmed' in namesOf(message)) question.isLinearizable = true;
         if (question?.mayBeStale === true && 'isLocal' in namesOf(message)) this.answered = null;
         this.#questions.set(`${to}>${from}:${request}`, null);
         return;

@@ -18,7 +18,7 @@ import { decodeBody } from '../../../client/wire/messages/codec.ts';
 import { fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
 import { tokenIdOf } from '../../../client/wire/auth/login.ts';
 import { Tag, tagNames, type Message } from '../../../client/wire/messages/messages.ts';
-import { unpackRows } from '../../../client/wire/messages/packed-rows.ts';
+import { noPackedRows, unpackRows, type PackedRows } from '../../../client/wire/messages/packed-rows.ts';
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
 import type { Certificates } from '../../../node/testing/certificates.ts';
 import { getOrAdd } from '../../../node/testing/monitor/get-or-add.ts';
@@ -73,7 +73,8 @@ function mayList(roles: Roles, from: Key, to: Key): boolean {
 function keysIn(answer: Message): { named: Key[]; shown: Key[] } {
   if (answer[0] === Tag.ranged) {
     const rows = [...unpackRows(fieldsOf(answer).rows), ...((namesOf(answer)['indexRows'] ?? []) as unknown[])];
-    return { named: [], shown: column(rows, 0, 3) };
+    const rowsAt = unpackRows((namesOf(answer)['rowsAt'] ?? noPackedRows) as PackedRows);
+    return { named: [], shown: column([...rows, ...rowsAt], 0, 3) };
   }
   if (answer[0] !== Tag.aborted) return { named: [], shown: [] };
   const { key, value, fresh } = fieldsOf(answer);

@@ -4,6 +4,7 @@ import { Random } from '../../../node/testing/world/random.ts';
 import { tryGreetings } from '../access/greetings.ts';
 import { tryMatrix } from '../access/matrix.ts';
 import { tryAuditedCrashes, tryFlood, tryForgeries, trySlowEntry } from '../audit/trials.ts';
+import { tryLookups } from '../lookups/runs.ts';
 import { drawHistory } from '../plan/past.ts';
 import { drawPlan, type Plan } from '../plan/plan.ts';
 import { runPlan, type Watching } from '../run.ts';
@@ -42,6 +43,7 @@ const trials = {
   jointRestore: tryJointRestore,
   decidingBank: tryDecidingBank,
   consistentReads: tryConsistentReads,
+  lookups: tryLookups,
   heldKeys: tryHeldKeys,
   jointSteps: tryJointSteps,
   damagedDisks: tryDamagedDisks,

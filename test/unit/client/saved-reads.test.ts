@@ -11,7 +11,7 @@ import { StaleShares } from '../../../client/transaction/stale-shares.ts';
 import { accessKey } from '../../../client/wire/auth/access-record.ts';
 import { noPackedRows, packRows } from '../../../client/wire/messages/packed-rows.ts';
 import { encodeValue } from '../../../client/wire/values/values.ts';
-import { rowsBehind } from '../../../node/ranges/index-rows.ts';
+import { rowKeysIn, rowsBehind } from '../../../node/ranges/index-rows.ts';
 import { simulate } from '../../../node/testing/index.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
@@ -350,7 +350,7 @@ describe('a lookup', () => {
       encodeValue(7),
       ...[accessKey, ...keys].map((key) => encodeValue(Buffer.from(key, 'latin1'))),
     ];
-    const rows = rowsBehind(packRows(cells.flatMap((cell, i) => [`e${i}`, 1, cell])), { mayRead: () => true }, replica);
+    const rows = rowsBehind(rowKeysIn(packRows(cells.flatMap((cell, i) => [`e${i}`, 1, cell])), 'user'), { mayRead: () => true }, replica);
     expect(rows.filter((_, i) => i % 3 === 0)).toEqual(keys.slice(0, 2));
   });
 });

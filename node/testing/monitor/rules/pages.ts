@@ -1,12 +1,19 @@
 /**
  * Each page of a list is based on a majority of each of its partitions. They answered the same request for exactly that
  * timestamp, in sessions that lasted until the last of them answered. A node's response to itself is not observed, so
- * it always counts. The exception is a local answer that the client has allowed. The same holds for each key of a `getAt`.
+ * it always counts. The exceptions are local answers and point reads that the client has allowed.
+ * The same holds for each key of a `getAt`.
  */
 import { fieldsOf, namesOf, type Fields } from '../../../../client/wire/messages/fields.ts';
 import type { KeyRange } from '../../../../client/wire/placement/key-range.ts';
 import { Tag } from '../../../../client/wire/messages/messages.ts';
-import type { GetAt, RangeMessage, Scan, Scanned } from '../../../../client/wire/messages/range-messages.ts';
+import {
+  RangeFlag,
+  type GetAt,
+  type RangeMessage,
+  type Scan,
+  type Scanned,
+} from '../../../../client/wire/messages/range-messages.ts';
 import { isMajority } from '../commit-rules.ts';
 import { getOrAdd } from '../get-or-add.ts';
 import type { History } from '../history.ts';
@@ -84,6 +91,7 @@ export class PagesHaveMajorities implements Rule {
     if (get !== undefined) return this.#checkKeys(from, process, fieldsOf(get), next);
     const range = this.#ranges.get(`${process} ${connection} ${request}`);
     if (range === undefined || this.#complete.has(nameOf(process, fieldsOf(range), at))) return;
+    if ((fieldsOf(range).flags & RangeFlag.uniqueEntry) !== 0 && 'isPoint' in namesOf(message)) return;
     if ('staleMs' in namesOf(range) && 'isLocal' in namesOf(message)) return;
     this.#findings.check(() =>
       this.#findings.violation(`${from} returns a page at ${at}, for which no majority has answered`),

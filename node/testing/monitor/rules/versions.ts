@@ -19,7 +19,7 @@
  *
  * A node that serves a linearizable read must know every commit that had been announced when the request arrived.
  */
-import { fieldsOf } from '../../../../client/wire/messages/fields.ts';
+import { fieldsOf, namesOf } from '../../../../client/wire/messages/fields.ts';
 import { each } from '../../../../client/wire/messages/flat.ts';
 import { Tag, Vote } from '../../../../client/wire/messages/messages.ts';
 import { ABORT, UNDECIDED, type Key, type Value, type Version } from '../../../../client/wire/messages/transaction.ts';
@@ -53,6 +53,7 @@ export class VersionsOnlyRise implements Rule {
   readonly #history: History;
   readonly #replicas = new Map<string, Replica>();
   /** What the replica had to know when the request arrived, key by key. */
+  readonly #neededIfConfirmed = new WeakMap<Question, Version[]>();
   readonly #neededByQuestion = new WeakMap<Question, readonly Version[]>();
   /** By voter and transaction, what the voter had to know when the prepare arrived. */
   readonly #neededByVote = new Map<string, ReadonlyMap<Key, Version>>();
@@ -93,6 +94,11 @@ export class VersionsOnlyRise implements Rule {
           return question.isLinearizable ? (this.#history.committed.get(key) ?? 0) : this.#needed(to, key, 'voted');
         });
         this.#neededByQuestion.set(question, needed);
+        if ('confirm' in namesOf(message))
+          this.#neededIfConfirmed.set(
+            question,
+            question.keys.map((key) => this.#history.committed.get(key) ?? 0),
+          );
         return;
       }
       default:
@@ -182,7 +188,7 @@ export class VersionsOnlyRise implements Rule {
    * known.
    */
   #checkLinearizable(from: string, question: Question, entries: readonly (readonly [Version, Value])[]): void {
-    const needed = this.#neededByQuestion.get(question);
+    const needed = this.#neededIfConfirmed.get(question) ?? this.#neededByQuestion.get(question);
     // The response may have fewer entries than requested; the client requests the rest again.
     this.#findings.check(() =>
       entries.forEach(([version, value], i) => {

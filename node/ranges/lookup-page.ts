@@ -1,0 +1,173 @@
+/**
+ * Reads a page of index entries and their rows at one timestamp. This node's own answer names the rows, so they are
+ * usually read in the same round as the entries.
+ *
+ * Under a schema version, an update leaves unchanged entries alone. The timestamp of a current lookup must therefore cover
+ * the rows too: those of the page if it is the only one, and otherwise the whole space (docs/how-features-work.md).
+ */
+import { prefixesOfSpace, type SpaceId } from '../../client/formats/space-record.ts';
+import type { PackedRows } from '../../client/wire/messages/packed-rows.ts';
+import type { Key, Version } from '../../client/wire/messages/transaction.ts';
+import { rangeOfKeys, type KeyRange } from '../../client/wire/placement/key-range.ts';
+import type { SpaceRules } from '../commit/space-rules.ts';
+import type { Topology } from '../membership/topology.ts';
+import type { Page } from '../store/history/page.ts';
+import { rowKeysIn } from './index-rows.ts';
+import type { ReplicaPage, ScanFailed, Scans, ScanWanted } from './scans.ts';
+
+export interface LookupPageOptions {
+  readonly topology: Topology;
+  readonly scans: Pick<Scans, 'read' | 'proposal'>;
+  readonly spaceRules: Pick<SpaceRules, 'isInForce'>;
+  readonly clock: { readonly last: Version };
+  readonly pageRowsMax: number;
+}
+
+export interface Lookup {
+  readonly space: SpaceId;
+  readonly entries: ScanWanted;
+  readonly scanEntries: (wanted: ScanWanted) => void;
+  /** Null if the client reads all rows itself. */
+  readonly mayRead: ((key: Key) => boolean) | null;
+  /** `rows` may lack some, which the client then reads at the page's timestamp. */
+  readonly done: (entries: Page<PackedRows>, rows: PackedRows | undefined) => void;
+}
+
+/** The rows of a page of entries that the client may get. */
+interface Targets {
+  readonly entries: PackedRows;
+  readonly keys: readonly Key[];
+  readonly areAll: boolean;
+}
+
+export class LookupPage {
+  readonly #options: LookupPageOptions;
+  readonly #lookup: Lookup;
+  /** The highest timestamp of any answer so far. */
+  #at: Version;
+  /** The timestamp may still rise, because it is not known to cover all acknowledged updates. */
+  #isOpen: boolean;
+  #isVersioned: boolean;
+  #coversSpace = false;
+  #mustCloseSpace = false;
+  #awaitsOwnAnswer = false;
+  #running = 0;
+  #hasFailed = false;
+  #entries!: Page<PackedRows>;
+  #targets: Targets | undefined;
+  #rows: { readonly range: KeyRange; readonly page: Page<PackedRows> } | undefined;
+
+  constructor(options: LookupPageOptions, lookup: Lookup) {
+    const { at, isNewest } = lookup.entries;
+    this.#options = options;
+    this.#lookup = lookup;
+    this.#isOpen = isNewest;
+    this.#isVersioned = options.spaceRules.isInForce(lookup.space);
+    // Below the votes that are undecided here, each update in a busy space would cost another round.
+    this.#at = isNewest ? options.scans.proposal(this.#isVersioned ? Math.max(at, options.clock.last) : at) : at;
+  }
+
+  read(): void {
+    const { topology } = this.#options;
+    const { entries, scanEntries } = this.#lookup;
+    const { range, limit, isReverse } = entries;
+    this.#awaitsOwnAnswer = range.end - range.first === 1 || topology.own.length === topology.view.partitions;
+    scanEntries(this.#scanOf(range, { limit, isReverse, withValues: true }, (page) => (this.#entries = page)));
+  }
+
+  readonly #onAnswer = (from: string, page: ReplicaPage): void => {
+    this.#isVersioned ||= page.isVersioned;
+    if (!this.#awaitsOwnAnswer || from !== this.#options.topology.self) return;
+    this.#awaitsOwnAnswer = false;
+    this.#at = Math.max(this.#at, page.upTo);
+    this.#readRowsOf(page);
+  };
+
+  /** Starts the scans that this page of entries still needs, and returns whether there are any. */
+  #readRowsOf(page: Page<PackedRows>): boolean {
+    const { topology, scans, pageRowsMax: limit } = this.#options;
+    const { keys, areAll } = this.#targetsOf(page.rows);
+    const isWhole = areAll && page.next === null && this.#lookup.entries.limit > 0;
+    const needsSpace = this.#isOpen && this.#isVersioned && !isWhole && !this.#coversSpace;
+    const known = this.#isOpen || this.#rows?.page.upTo === this.#at ? this.#rows?.range.only : undefined;
+    const needsRows = keys.some((key) => known?.has(key) !== true);
+    if (needsSpace) {
+      this.#coversSpace = true;
+      this.#mustCloseSpace = this.#lookup.mayRead === null;
+      this.#scanSpace(0);
+    }
+    if (needsRows) {
+      const range = rangeOfKeys(keys, topology.partitionOf);
+      const shape = { limit, isReverse: false, withValues: true };
+      scans.read(this.#scanOf(range, shape, (rows) => (this.#rows = { range, page: rows })));
+    }
+    return needsSpace || needsRows;
+  }
+
+  /** Called whenever no scan is running. */
+  #advance(): void {
+    this.#awaitsOwnAnswer = false;
+    if (this.#isOpen && this.#readRowsOf(this.#entries)) return;
+    const hasRisen = this.#entries.upTo < this.#at;
+    this.#isOpen = false;
+    if (hasRisen) return this.read();
+    if (this.#readRowsOf(this.#entries)) return;
+    if (!this.#mustCloseSpace)
+      return this.#lookup.done(this.#entries, this.#targets?.keys.length ? this.#rows?.page.rows : undefined);
+    // A released client takes a current row that is not newer than its entry for the row at the timestamp.
+    this.#mustCloseSpace = false;
+    this.#scanSpace(1);
+  }
+
+  /** With a limit above 0, the replicas wait for all writes up to the timestamp. */
+  #scanSpace(limit: number): void {
+    const { topology, scans } = this.#options;
+    for (const from of prefixesOfSpace(this.#lookup.space)) {
+      const range = { from, to: `${from}\xff`, first: 0, end: topology.view.partitions };
+      scans.read(this.#scanOf(range, { limit, isReverse: false, withValues: false }, () => {}));
+    }
+  }
+
+  #targetsOf(entries: PackedRows): Targets {
+    if (this.#targets?.entries === entries) return this.#targets;
+    const { space, mayRead } = this.#lookup;
+    if (mayRead === null) return { entries, keys: [], areAll: false };
+    const all = rowKeysIn(entries, space);
+    const keys = all.filter(mayRead);
+    return (this.#targets = { entries, keys, areAll: keys.length === all.length });
+  }
+
+  #scanOf(
+    range: KeyRange,
+    { limit, isReverse, withValues }: Pick<ScanWanted, 'limit' | 'isReverse' | 'withValues'>,
+    take: (page: Page<PackedRows>) => unknown,
+  ): ScanWanted {
+    const { entries } = this.#lookup;
+    this.#running++;
+    return {
+      range,
+      at: this.#at,
+      since: null,
+      resume: null,
+      limit,
+      isReverse,
+      withValues,
+      isNewest: this.#isOpen,
+      deadlineAtMs: entries.deadlineAtMs,
+      // One replica may have all of the keys, instead of its share.
+      replicaRowsMin: range.only === undefined ? 0 : limit,
+      partOf: { partition: entries.range.first, onAnswer: this.#onAnswer },
+      done: (page) => {
+        take(page);
+        this.#at = Math.max(this.#at, page.upTo);
+        if (--this.#running === 0) this.#advance();
+      },
+      failed: this.#fail,
+    };
+  }
+
+  readonly #fail: ScanFailed = (code, why) => {
+    if (!this.#hasFailed) this.#lookup.entries.failed(code, why);
+    this.#hasFailed = true;
+  };
+}

@@ -1,0 +1,208 @@
+/**
+ * Members are found by their keys, by a unique e-mail address and by their team. Most updates change no indexed value. Guests are
+ * members that expire, and some updates are decided by another database, which holds their keys meanwhile.
+ */
+import { space, type Participant, type Row, type Transaction, type TransactionOptions } from '../../../client/index.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
+import { spaceOf } from '../../../client/keys/space.ts';
+import type { Decision } from '../../../client/layers/join/participant.ts';
+import type { Client } from '../../../node/testing/client.ts';
+import { Recorder } from '../checker/recorder.ts';
+import { checkSerializable } from '../checker/serializable.ts';
+import type { Chronicle } from '../chronicle.ts';
+import { Members, type Member, type Sighting } from '../lookups/sightings.ts';
+import { ended } from './attempt.ts';
+import type { Access } from './observed-attempt.ts';
+import { findingsOf, type Findings, type MakeWorkload, type Workload } from './workload.ts';
+
+const [residents, guests, emails, teams] = [6, 2, 10, 2];
+const ids = Array.from({ length: residents + guests }, (_, id) => id);
+const staleMs = 300;
+
+interface Call {
+  readonly client: Client;
+  readonly options: TransactionOptions;
+  /** Records what the latest attempt has seen and written. */
+  readonly saw: (matches: Sighting['matches'], rows: readonly (Member | undefined)[], written?: readonly Member[]) => void;
+}
+
+const kinds = ['getMany', 'first', 'list', 'localList', 'find', 'update', 'update', 'updatePair', 'updatePair', 'invite'] as const;
+
+const spaceFor = (isVersioned: boolean) =>
+  space<Member, 'email' | 'team'>('member', {
+    ...(isVersioned && { version: 1 }),
+    by: { email: (row) => row.email, team: (row) => row.team },
+    unique: ['email'],
+  });
+
+class Lookups implements Workload {
+  readonly #member: ReturnType<typeof spaceFor>;
+  readonly #chronicle: Chronicle;
+  readonly #recorder: Recorder<Access>;
+  readonly #reads: { what: string; sighting: Sighting; sinceMs: number; awaitsHolds: boolean }[] = [];
+  /** By attempt. */
+  readonly #updates = new Map<number, Sighting>();
+  readonly #decidedElsewhereMs = new Map<number, number>();
+  readonly #decisions = new Map<string, Decision>();
+  readonly #failures: string[] = [];
+  #attempts = 0;
+
+  constructor(isVersioned: boolean, chronicle: Chronicle) {
+    this.#member = spaceFor(isVersioned);
+    this.#chronicle = chronicle;
+    this.#recorder = new Recorder(() => chronicle.nowMs);
+  }
+
+  async setUp({ db }: Client): Promise<void> {
+    await db.setMany(ids.slice(0, residents).map((id) => [this.#key(id), { id, email: id, team: id % teams, by: 0 }]));
+  }
+
+  async act(client: Client, kind = client.random.pick(kinds)): Promise<void> {
+    const { options, done } = client.terms();
+    const [id, begunMs, isLocal] = [this.#recorder.begin(client.process), this.#chronicle.nowMs, kind === 'localList'];
+    let read: Sighting | undefined;
+    const saw: Call['saw'] = (matches, found, written = []) => {
+      const rows = found.filter((row) => row !== undefined);
+      const sighting = { matches, rows, clockMs: this.#chronicle.clocksMs.most };
+      read = written.length === 0 ? sighting : undefined;
+      if (written[0] !== undefined) this.#updates.set(written[0].by, sighting);
+      if (!isLocal) this.#recorder.plan(id, [...accesses('read', rows), ...accesses('write', written)]);
+    };
+    client.tell('begins', `T${id} ${kind}`);
+    const call = { client, saw, options: { timeoutMs: options.timeoutMs, signal: options.signal } };
+    const { outcome, error } = await ended(this[kind](call), ['unique-violation']);
+    done();
+    this.#recorder[outcome === 'failed' ? 'fail' : outcome](id);
+    if (outcome === 'ok' && read !== undefined)
+      this.#reads.push({ what: `T${id} (${kind})`, sighting: read, sinceMs: begunMs - (isLocal ? staleMs : 0), awaitsHolds: !isLocal });
+    client.ended(outcome, `T${id} ${error?.message ?? ''}`, error);
+  }
+
+  async getMany({ client: { db, random }, options, saw }: Call): Promise<void> {
+    const some = random.shuffled(ids).slice(0, random.pick([1, 2, 4]));
+    saw(({ id }) => some.includes(id), await db.getMany(some.map(this.#key), options));
+  }
+
+  async first({ client: { db, random }, options, saw }: Call): Promise<void> {
+    const [email, { least }] = [random.below(emails), this.#chronicle.clocksMs];
+    const found = await db.first(this.#member.by.email.equals(email), options);
+    if (Number(found?.expiresAt) < least) this.#failures.push(`expired-row: first returned ${JSON.stringify(found)}`);
+    saw((row) => row.email === email, [found?.value]);
+  }
+
+  async list({ client: { db, random }, options, saw }: Call, more = {}): Promise<void> {
+    const [team, { by }] = [random.pick([0, 1, 0, 1, undefined]), this.#member];
+    const lookup = team === undefined ? by.team.range() : by.team.equals(team);
+    const shape = { ...options, ...more, limit: random.pick([1, 20]), reverse: random.chance(0.3) };
+    const rows: Row<Member>[] = [];
+    let cursor: string | undefined;
+    do {
+      const page = await db.page(lookup, { ...shape, cursor });
+      rows.push(...page.rows);
+      cursor = page.next;
+    } while (cursor !== undefined);
+    saw((row) => row.team === (team ?? row.team), rows.map(({ value }) => value));
+  }
+
+  localList(call: Call): Promise<void> {
+    return this.list(call, { staleMs });
+  }
+
+  find({ client: { db, random }, options, saw }: Call): Promise<void> {
+    const email = random.below(emails);
+    return db.transaction(async (tx) => {
+      saw((row) => row.email === email, [(await tx.first(this.#member.by.email.equals(email)))?.value]);
+    }, options);
+  }
+
+  /** If nobody has the address, another member records the miss. */
+  update({ client, options, saw }: Call): Promise<void> {
+    const { db, random } = client;
+    const [email, other, isHeld] = [random.below(emails), random.below(residents), random.chance(0.15)];
+    const change = random.pick([{}, {}, {}, { email: random.below(emails) }, { team: random.below(teams) }]);
+    return db.transaction(async (tx) => {
+      const by = ++this.#attempts;
+      if (isHeld) await tx.join(this.#otherDatabase(client, by));
+      const row = (await tx.first(this.#member.by.email.equals(email)))?.value ?? (await tx.get(this.#key(other)))!;
+      if (row === undefined) return tx.attempt().retry(new Error('the replica lacks the first rows'));
+      saw((each) => each.email === email || each.id === row.id, [row], this.#write(tx, [{ ...row, ...change, by }]));
+    }, options);
+  }
+
+  updatePair({ client: { db, random }, options, saw }: Call): Promise<void> {
+    const [pair, swaps] = [random.shuffled(ids).slice(0, 2), random.chance(0.2)];
+    return db.transaction(async (tx) => {
+      const by = ++this.#attempts;
+      const rows = (await tx.getMany(pair.map(this.#key))).filter((row) => row !== undefined);
+      const changed = rows.map((row, i) => ({ ...row, email: (swaps ? rows.at(i - 1)! : row).email, by }));
+      saw(({ id }) => pair.includes(id), rows, this.#write(tx, changed));
+    }, options);
+  }
+
+  async invite({ client: { db, random }, options }: Call): Promise<void> {
+    const id = residents + random.below(guests);
+    const row = { id, email: id, team: id % teams, by: ++this.#attempts };
+    await db.set(this.#key(id), row, { ...options, expireInMs: random.pick([20, 100, 60_000]) });
+  }
+
+  async settle(client: Client): Promise<void> {
+    await client.db.participants.recover(this.#otherDatabase(client, 0));
+  }
+
+  finish(client: Client): Promise<void> {
+    return this.act(client, 'list');
+  }
+
+  check(): Findings {
+    const members = new Members(this.#chronicle.commits, ids.map((id) => encodeKey(this.#key(id))));
+    const serial = findingsOf(checkSerializable(this.#recorder.history()));
+    const failures = [...serial.failures, ...this.#failures, ...members.wrongEntries(spaceOf(this.#key(0))!.indexes)];
+    for (const [attempt, sighting] of this.#updates) {
+      const version = members.versionOf(attempt);
+      if (version !== undefined && !members.isTrueAt(sighting, version - 1))
+        failures.push(`stale-commit: attempt ${attempt} has committed, and saw ${JSON.stringify(sighting.rows)}`);
+    }
+    for (const { what, sighting, sinceMs, awaitsHolds } of this.#reads) {
+      const isEarlier = (decidedMs: number, attempt: number): boolean =>
+        decidedMs < sinceMs || (awaitsHolds && (this.#decidedElsewhereMs.get(attempt) ?? Infinity) < sinceMs);
+      if (!members.isCurrent(sighting, isEarlier)) failures.push(`wrong-lookup: ${what} saw ${JSON.stringify(sighting.rows)}`);
+    }
+    return { failures, observations: serial.observations + this.#reads.length };
+  }
+
+  readonly #key = (id: number) => (id % 3 === 0 ? this.#member.family(id)(0) : this.#member(id));
+
+  #write(tx: Transaction, rows: readonly Member[]): readonly Member[] {
+    for (const row of rows) tx.set(this.#key(row.id), row, { keepExpiry: row.id >= residents });
+    return rows;
+  }
+
+  /** It reports its decision late, so that readers meet held keys whose transaction has committed. */
+  #otherDatabase({ sleep }: Client, attempt: number): Participant {
+    const decide = (branch: string, wanted: Decision): Decision => {
+      if (!this.#decisions.has(branch)) this.#decisions.set(branch, wanted);
+      return this.#decisions.get(branch)!;
+    };
+    const outcome = (branch: string): Promise<Decision> => Promise.resolve(decide(branch, 'rollback'));
+    const finish = async (branch: string, wanted: Decision): Promise<Decision> => {
+      if (decide(branch, wanted) === 'rollback') return 'rollback';
+      this.#decidedElsewhereMs.set(attempt, this.#chronicle.nowMs);
+      await sleep(60);
+      return 'commit';
+    };
+    return {
+      ...{ name: 'other', decides: true, outcome, commit: outcome, rollback: outcome, pending: () => Promise.resolve([]) },
+      begin: (branch) =>
+        Promise.resolve({ handle: null, prepare: () => Promise.resolve(), finish: (wanted) => finish(branch, wanted), release() {} }),
+    };
+  }
+}
+
+/** The checker of registers knows no deletions, so only the comparison with the commits covers guests. */
+function accesses(type: Access['type'], rows: readonly Member[]): Access[] {
+  return rows.filter(({ id }) => id < residents).map(({ id, by }) => ({ type, key: `member${id}`, value: by || null }));
+}
+
+export const lookups: MakeWorkload = (_random, _nowMs, chronicle) => new Lookups(false, chronicle);
+/** Needs feature level 6. */
+export const versionedLookups: MakeWorkload = (_random, _nowMs, chronicle) => new Lookups(true, chronicle);
