@@ -48,8 +48,8 @@ export class LookupPage {
   /** The timestamp may still rise, because it is not known to cover all acknowledged updates. */
   #isOpen: boolean;
   #isVersioned: boolean;
-  #coversSpace = false;
-  #mustCloseSpace = false;
+  /** The timestamp that the scans of the whole space have closed, or 0 while they run. */
+  #spaceAt: Version | undefined;
   #awaitsOwnAnswer = false;
   #running = 0;
   #hasFailed = false;
@@ -88,14 +88,10 @@ export class LookupPage {
     const { topology, scans, pageRowsMax: limit } = this.#options;
     const { keys, areAll } = this.#targetsOf(page.rows);
     const isWhole = areAll && page.next === null && this.#lookup.entries.limit > 0;
-    const needsSpace = this.#isOpen && this.#isVersioned && !isWhole && !this.#coversSpace;
+    const needsSpace = this.#isOpen && this.#isVersioned && !isWhole && this.#spaceAt === undefined;
     const known = this.#isOpen || this.#rows?.page.upTo === this.#at ? this.#rows?.range.only : undefined;
     const needsRows = keys.some((key) => known?.has(key) !== true);
-    if (needsSpace) {
-      this.#coversSpace = true;
-      this.#mustCloseSpace = this.#lookup.mayRead === null;
-      this.#scanSpace(0);
-    }
+    if (needsSpace) this.#scanSpace(0);
     if (needsRows) {
       const range = rangeOfKeys(keys, topology.partitionOf);
       const shape = { limit, isReverse: false, withValues: true };
@@ -108,23 +104,30 @@ export class LookupPage {
   #advance(): void {
     this.#awaitsOwnAnswer = false;
     if (this.#isOpen && this.#readRowsOf(this.#entries)) return;
-    const hasRisen = this.#entries.upTo < this.#at;
+    if (this.#isOpen) this.#fixTimestamp();
+    if (this.#entries.upTo < this.#at) return this.read();
+    this.#readRowsOf(this.#entries);
+    if (this.#running > 0) return;
+    this.#lookup.done(this.#entries, this.#targets?.keys.length ? this.#rows?.page.rows : undefined);
+  }
+
+  #fixTimestamp(): void {
     this.#isOpen = false;
-    if (hasRisen) return this.read();
-    if (this.#readRowsOf(this.#entries)) return;
-    if (!this.#mustCloseSpace)
-      return this.#lookup.done(this.#entries, this.#targets?.keys.length ? this.#rows?.page.rows : undefined);
+    if (this.#spaceAt === undefined) return;
     // A released client takes a current row that is not newer than its entry for the row at the timestamp.
-    this.#mustCloseSpace = false;
-    this.#scanSpace(1);
+    if (this.#lookup.mayRead === null) this.#scanSpace(1);
+    // Later pages must not show an update that begins after this one is returned.
+    else if (this.#spaceAt < this.#at) this.#scanSpace(0);
   }
 
   /** With a limit above 0, the replicas wait for all writes up to the timestamp. */
   #scanSpace(limit: number): void {
     const { topology, scans } = this.#options;
+    const closed = ({ upTo }: Page<PackedRows>): unknown => (this.#spaceAt = Math.max(this.#spaceAt ?? 0, upTo));
+    this.#spaceAt = 0;
     for (const from of prefixesOfSpace(this.#lookup.space)) {
       const range = { from, to: `${from}\xff`, first: 0, end: topology.view.partitions };
-      scans.read(this.#scanOf(range, { limit, isReverse: false, withValues: false }, () => {}));
+      scans.read(this.#scanOf(range, { limit, isReverse: false, withValues: false }, closed));
     }
   }
 
@@ -156,7 +159,7 @@ export class LookupPage {
       deadlineAtMs: entries.deadlineAtMs,
       // One replica may have all of the keys, instead of its share.
       replicaRowsMin: range.only === undefined ? 0 : limit,
-      partOf: { partition: entries.range.first, onAnswer: this.#onAnswer },
+      partOf: { partition: entries.range.first, onAnswer: range === entries.range ? this.#onAnswer : undefined },
       done: (page) => {
         take(page);
         this.#at = Math.max(this.#at, page.upTo);

@@ -52,7 +52,7 @@ export interface ScanWanted extends PageWanted {
   /** Limits the scan to this node's partitions, and requests the digests of some. From feature level 4 on. */
   readonly ownPartitions?: { readonly digestsOf: readonly number[] };
   /** For scans that should agree on a timestamp. They propose `at` itself, and prefer the same replicas: those for this partition. */
-  readonly partOf?: { readonly partition: number; readonly onAnswer: (from: string, page: ReplicaPage) => void };
+  readonly partOf?: { readonly partition: number; readonly onAnswer: ((from: string, page: ReplicaPage) => void) | undefined };
   readonly deadlineAtMs: number;
   readonly done: (page: Page<PackedRows>, at: Version, digests?: ReplicaDigests) => void;
   readonly failed: ScanFailed;
@@ -177,7 +177,7 @@ export class Scans {
       isVersioned: isVersioned === true,
     };
     round.answers.set(from, answer);
-    round.wanted.partOf?.onAnswer(from, answer);
+    round.wanted.partOf?.onAnswer?.(from, answer);
     this.#advance(round, unsure.length + gone.length > 0);
   }
 

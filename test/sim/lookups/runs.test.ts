@@ -1,8 +1,15 @@
 import { expect, it } from 'vitest';
+import { tryScripts } from '../planted/blocks/scripted.ts';
+import { lookupScripts } from './scripts.ts';
 import { runLookups, situations } from './runs.ts';
 
+it.each(Object.entries(lookupScripts))('%s', async (_name, script) => {
+  expect(await tryScripts(1, [script])).toEqual([]);
+});
+
 it.each(situations)('lookups are strictly serializable: %s', async (situation) => {
-  const { failures, observations } = await runLookups(situations.indexOf(situation));
+  const { failures, observations, epochs } = await runLookups(situations.indexOf(situation));
   expect(failures).toEqual([]);
   expect(observations).toBeGreaterThan(20);
+  expect(epochs > 1).toBe(situation === 'move');
 });

@@ -1,13 +1,19 @@
 /** Short runs of the workload `lookups`. In each, one node lags and one clock is ahead, and the seed chooses what else happens. */
+import { SimCluster } from '../../../node/testing/cluster.ts';
 import type { Injection } from '../../../node/testing/faults/fault.ts';
 import { allOf } from '../../../node/testing/plan/releases.ts';
 import { Random } from '../../../node/testing/world/random.ts';
+import { World } from '../../../node/testing/world/world.ts';
+import { Chronicle } from '../chronicle.ts';
+import { Nemesis } from '../nemesis.ts';
+import { operate } from '../operator.ts';
 import type { Plan } from '../plan/plan.ts';
 import { scenarioPlan } from '../planted/scenarios.ts';
-import { runPlan, type Report } from '../run.ts';
+import { workloads } from '../workloads/registry.ts';
+import type { Findings } from '../workloads/workload.ts';
 
 export const situations = ['lag', 'five nodes', 'faults', 'move', 'level 5', 'no version'] as const;
-const durationMs = 1_000;
+const durationMs = 200;
 
 function planOf(seed: number): Plan {
   const [random, situation] = [new Random(`lookups ${seed}`), situations[seed % situations.length]];
@@ -16,7 +22,7 @@ function planOf(seed: number): Plan {
   const nodes = ['n1', 'n2', 'n3', ...(situation === 'five nodes' ? ['n4', 'n5'] : [])];
   const [from, to] = random.shuffled(nodes) as [string, string];
   const inject = (fault: string, more: Partial<Injection>): Injection => ({
-    ...{ atMs: random.below(durationMs / 2), fault, on: [], against: [], amount: 0.5, moment: '', lastsMs: 200 },
+    ...{ atMs: random.below(durationMs / 2), fault, on: [], against: [], amount: 0.5, moment: '', lastsMs: 100 },
     ...more,
   });
   const injections = [
@@ -42,9 +48,39 @@ function planOf(seed: number): Plan {
       detours: [{ from, to, extraMs: random.pick([5, 20, 60]) }],
       clocks: nodes.map((id) => ({ skewMs: id === from ? random.pick([0, 300]) : 0, driftPpm: 0 })),
     },
-    clients: plan.clients.map((client) => ({ ...client, pauseMs: 15, cacheBytes: random.pick([0, 1_000_000]) })),
+    clients: plan.clients.slice(0, 3).map((client) => ({ ...client, operations: 12, pauseMs: situation === 'move' ? 40 : 5, cacheBytes: random.pick([0, 1_000_000]) })),
   };
 }
 
-export const runLookups = (seed: number): Promise<Report> => runPlan(planOf(seed), { brief: true });
+/** Unlike a general run, it neither measures rates nor heals the cluster, which would cost several times as much. */
+export async function runLookups(seed: number): Promise<Findings & { readonly epochs: number }> {
+  const plan = planOf(seed);
+  const [world, random, epochs] = [new World({ seed: plan.seed }), new Random(plan.seed), new Set<number>()];
+  const cluster = new SimCluster(world, plan.shape, plan.conditions);
+  const [chronicle, nemesis] = [new Chronicle(world, plan), new Nemesis(cluster, plan.injections)];
+  const workload = workloads[plan.workload]!(random, () => world.nowMs, chronicle);
+  chronicle.open(cluster.rules);
+  for (const id of cluster.ids) cluster.start(id);
+  let setUp: Promise<void> | undefined;
+  for (const { number, routing, cacheBytes, operations, pauseMs } of plan.clients) {
+    const options = { random: random.fork(`c${number}`), hasty: false, routing, cacheBytes };
+    cluster.addClient(`c${number}`, options, async (client) => {
+      await (setUp ??= workload.setUp(client).then(() => nemesis.start()));
+      const { changes } = plan.shape;
+      const moving = number === 1 && changes ? client.sleep(1).then(() => operate(cluster, changes, client)) : null;
+      for (let i = 0; i < operations; i++) {
+        await client.sleep(client.random.exponential(pauseMs));
+        await workload.act(client);
+        epochs.add(client.epoch());
+      }
+      await moving;
+    });
+  }
+  await world.until(() => cluster.clientsDone || cluster.failures.length > 0, 120_000);
+  // The last outcomes reach the journals.
+  await world.runFor(100);
+  const { failures, observations } = workload.check();
+  return { failures: [...cluster.failures, ...failures, ...chronicle.check().failures], observations, epochs: epochs.size };
+}
+
 export const tryLookups = async (seed: number): Promise<readonly string[]> => (await runLookups(seed)).failures;

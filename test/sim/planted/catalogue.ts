@@ -10,6 +10,7 @@ import { cachingBugs } from './bugs/caching.ts';
 import { coldReadBugs } from './bugs/cold-reads.ts';
 import { collectingBugs } from './bugs/collecting.ts';
 import { compactingBugs } from './bugs/compacting.ts';
+import { lookupBugs } from './bugs/lookups.ts';
 import { consistentReadBugs } from './bugs/consistent-reads.ts';
 import { copyingBugs } from './bugs/copying.ts';
 import { decidingBugs } from './bugs/deciding.ts';
@@ -50,7 +51,7 @@ export const catalogue: readonly PlantedBug[] = [
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs, ...pairBatchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...localReadBugs, ...keepingBugs, ...joiningBugs, ...holdingBugs,
-  ...copyingBugs, ...compactingBugs, ...coldReadBugs, ...consistentReadBugs,
+  ...copyingBugs, ...compactingBugs, ...coldReadBugs, ...consistentReadBugs, ...lookupBugs,
   ...refillingBugs, ...soleReplicaBugs, ...segmentBugs, ...shortcutBugs, ...evacuatingBugs,
   ...auditBugs, ...encryptingBugs,
   ...queueBugs, ...workflowBugs, ...gatewayBugs, ...ledgerBugs, ...schemaBugs, ...backupBugs, ...largeLeafBugs, ...loadingBugs,

@@ -5,6 +5,7 @@ import { tryGreetings } from '../access/greetings.ts';
 import { tryMatrix } from '../access/matrix.ts';
 import { tryAuditedCrashes, tryFlood, tryForgeries, trySlowEntry } from '../audit/trials.ts';
 import { tryLookups } from '../lookups/runs.ts';
+import { tryLookupScripts } from '../lookups/scripts.ts';
 import { drawHistory } from '../plan/past.ts';
 import { drawPlan, type Plan } from '../plan/plan.ts';
 import { runPlan, type Watching } from '../run.ts';
@@ -44,6 +45,7 @@ const trials = {
   decidingBank: tryDecidingBank,
   consistentReads: tryConsistentReads,
   lookups: tryLookups,
+  lookupScripts: tryLookupScripts,
   heldKeys: tryHeldKeys,
   jointSteps: tryJointSteps,
   damagedDisks: tryDamagedDisks,

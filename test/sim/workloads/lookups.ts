@@ -72,10 +72,11 @@ class Lookups implements Workload {
     const call = { client, saw, options: { timeoutMs: options.timeoutMs, signal: options.signal } };
     const { outcome, error } = await ended(this[kind](call), ['unique-violation']);
     done();
+    if (!client.hasty && error !== undefined && error.code !== 'unique-violation') throw error;
     this.#recorder[outcome === 'failed' ? 'fail' : outcome](id);
     if (outcome === 'ok' && read !== undefined)
       this.#reads.push({ what: `T${id} (${kind})`, sighting: read, sinceMs: begunMs - (isLocal ? staleMs : 0), awaitsHolds: !isLocal });
-    client.ended(outcome, `T${id} ${error?.message ?? ''}`, error);
+    client.ended(outcome, `T${id} ${error?.message ?? ''}`, error?.code === 'unique-violation' ? undefined : error);
   }
 
   async getMany({ client: { db, random }, options, saw }: Call): Promise<void> {

@@ -317,6 +317,11 @@ describe('a lookup', () => {
         const offer = vi.spyOn(Footprint.prototype, 'offer');
         const ann = await cluster.connect({ user: 'ann' });
         await expect(ann.transaction(inOslo)).rejects.toMatchObject({ code: 'not-allowed' });
+        await expect(inOslo(ann)).rejects.toMatchObject({ code: 'not-allowed' });
+        const named = space('user', { by: { name: (row) => row.name }, unique: ['name'] });
+        await db.reindex(named);
+        await db.set(named.family('us')(2), { name: 'Bob' });
+        await expect(ann.first(named.by.name.equals('Bob'))).rejects.toMatchObject({ code: 'not-allowed' });
         expect(offer.mock.calls.flat(2).filter((field) => typeof field === 'string')).toEqual([
           encodeKey(user.family('eu')(1)),
         ]);

@@ -176,6 +176,16 @@ export const savedReadBugs: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'lookup-rows-without-right',
+    wrong: 'A page outside a transaction has rows that its user may not read.',
+    patches: [{ module: 'node/ranges/client-ranges.ts', find: '$client.mayRead?.($key) === true', replace: 'true' }],
+  },
+  {
+    name: 'point-row-without-right',
+    wrong: 'A unique entry brings a row that its user may not read.',
+    patches: [{ module: 'node/ranges/unique-entry.ts', find: '$client.mayRead?.($key) !== true', replace: 'false' }],
+  },
+  {
     name: 'index-rows-of-system',
     wrong: 'A node follows an index entry to a system key.',
     patches: [{ module: 'node/ranges/index-rows.ts', in: 'rowKeyIn', find: 'isTupleKey($key) && $isOfSpace', replace: 'true' }],

@@ -1,0 +1,192 @@
+/** The cases of lookups that random runs seldom reach. */
+import assert from 'node:assert/strict';
+import { featurePrefix, space, type Database, type Key, type Transaction } from '../../../client/index.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
+import { present } from '../../../client/ranges/instant.ts';
+import { asking } from '../../../client/ranges/page-call.ts';
+import { Pager } from '../../../client/ranges/pages.ts';
+import { readAt } from '../../../client/ranges/point-read.ts';
+import { select } from '../../../client/ranges/selector.ts';
+import { routerOf } from '../../../client/router-of.ts';
+import { ticksPerMs } from '../../../client/wire/instants.ts';
+import { Tag } from '../../../client/wire/messages/messages.ts';
+import { RangeFlag } from '../../../client/wire/messages/range-messages.ts';
+import { Random } from '../../../node/testing/world/random.ts';
+import { tryScripts, type Scene, type Script } from '../planted/blocks/scripted.ts';
+import { strand } from '../planted/held-keys.ts';
+
+type User = { email: string; team?: number; visits?: number };
+const users = (more: { version?: number; unique?: 'email'[] } = {}) =>
+  space<User, 'email' | 'team'>('user', { by: { email: (row) => row.email, team: (row) => row.team }, unique: ['email'], ...more });
+const [plain, versioned] = [users(), users({ version: 1 })];
+const team = versioned.by.team.equals(1);
+const alone = { nodes: 1, replicationFactor: 1 };
+
+const visit = async (tx: Transaction, key: Key): Promise<void> => tx.set(key, { ...(await tx.get<User>(key)), visits: 1 });
+const fill = (db: Database, count: number): Promise<unknown> =>
+  db.setMany(Array.from({ length: count }, (_, id) => [versioned(id), { email: `${id}`, team: 1 }]));
+
+async function entriesAt(db: Database, { version }: { version: number }): Promise<number> {
+  const entries = await db.list({ startsWith: featurePrefix('index', 'user') }).toArray();
+  return entries.filter((entry) => entry.version === version).length;
+}
+
+/** Updates a row at a version that the nodes of other groups have not reached. `covers` returns the timestamp of a lookup. */
+function aheadOfIndex(prepare: (scene: Scene) => Promise<() => Promise<number | undefined>>): Script {
+  return {
+    shape: { nodes: 3, replicationFactor: 1, partitions: 8 },
+    async run(scene) {
+      const { db, sleep } = scene;
+      await fill(db, 6);
+      const covers = await prepare(scene);
+      for (let id = 0; id < 6; id++) {
+        await sleep(1_000);
+        const now = (await db.set(versioned(id), { email: `${id}`, team: 1 })).version;
+        await readAt(routerOf(db), encodeKey(versioned(id)), { at: now + 900 * ticksPerMs, line: null }, {});
+        const { version } = await db.set(versioned(id), { email: `${id}`, team: 1, visits: 1 });
+        assert((await covers())! >= version, `the lookup misses the update of row ${id}`);
+      }
+    },
+  };
+}
+
+const timestampOf = (limit: number) => async ({ db }: Scene) => async () => {
+  const list = db.list(team, { limit });
+  await list.toArray();
+  return list.at;
+};
+
+export const lookupScripts = {
+  'an update writes only the entries that it changes': {
+    shape: alone,
+    async run({ db }) {
+      const written = async (row: User, options = {}): Promise<number> => entriesAt(db, await db.set(versioned(1), row, options));
+      assert.equal(await written({ email: 'a', team: 1 }), 2);
+      assert.equal(await written({ email: 'a', team: 1, visits: 1 }), 0);
+      assert.equal(await written({ email: 'a', team: 2 }), 1);
+      assert.equal(await written({ email: 'a', team: 2 }, { expireInMs: 60_000 }), 2);
+      assert.equal(await written({ email: 'a', team: 2 }, { keepExpiry: true }), 0);
+      assert.equal(await written({ email: 'a', team: 2 }), 2);
+    },
+  },
+
+  'an unchanged unique value is checked without a version': {
+    shape: alone,
+    async run({ db }) {
+      await db.set(plain(1), { email: 'a' });
+      await db.setMany([[['user', 2], { email: 'a' }], [['user', 3], { email: 'b' }]]);
+      await assert.rejects(db.transaction((tx) => visit(tx, plain(2))), { code: 'unique-violation' });
+      await db.transaction((tx) => visit(tx, plain(3)));
+      assert.equal((await db.first(plain.by.email.equals('b')))?.key[1], 3);
+    },
+  },
+
+  'a miss is validated in both forms of an entry': {
+    shape: alone,
+    async run({ db }) {
+      await db.set(plain(0), { email: 'other' });
+      for (const [email, writer] of Object.entries({ a: plain, b: users({ unique: [] }) })) {
+        let runs = 0;
+        const found = await db.transaction(async (tx) => {
+          const row = await tx.first(plain.by.email.equals(email));
+          if (++runs === 1) await db.set(writer(email), { email });
+          return row?.value;
+        });
+        assert.deepEqual(found, { email });
+      }
+    },
+  },
+
+  'a unique entry is validated, also in a transaction with the most keys': {
+    shape: alone,
+    async run({ db }) {
+      for (const others of [0, 999]) {
+        const [email, keys] = [`${others}`, Array.from({ length: others }, (_, i) => ['k', i])];
+        await db.set(plain(others), { email });
+        let runs = 0;
+        const found = await db.transaction(async (tx) => {
+          const [row] = await Promise.all([tx.first(plain.by.email.equals(email)), tx.getMany(keys)]);
+          const entry = select(plain.by.email.equals(email), 1).lookup!.index.keyOf([email]);
+          if (++runs === 1) await db.delete(entry);
+          return row;
+        });
+        assert.equal(found, undefined);
+      }
+    },
+  },
+
+  'first sees the writes of its transaction, and no expired row': {
+    shape: alone,
+    async run({ db, sleep }) {
+      await fill(db, 2);
+      await db.transaction(async (tx) => {
+        tx.set(versioned(0), { email: 'moved' });
+        assert.equal(await tx.first(versioned.by.email.equals('0')), undefined);
+        tx.set(versioned(1), { email: '0' });
+        assert.equal((await tx.first(versioned.by.email.equals('0')))?.key[1], 1);
+        await assert.rejects(tx.first(versioned.by.email({})), { code: 'invalid-argument' });
+      });
+      await db.set(versioned(2), { email: 'guest' }, { expireInMs: 5 });
+      await sleep(10);
+      assert.equal(await db.first(versioned.by.email.equals('guest')), undefined);
+    },
+  },
+
+  'a lookup waits for a held row on a later page': {
+    shape: alone,
+    async run({ db }) {
+      await fill(db, 4);
+      const stranded = await strand(db, (tx) => visit(tx, versioned(3)));
+      await assert.rejects(db.list(team, { pageSize: 1, timeoutMs: 300 }).toArray());
+      await stranded.report('commit');
+    },
+  },
+
+  'a migration rebuilds an index that has lost values of updated rows': {
+    shape: alone,
+    async run({ db }) {
+      const tagged = (version: number, hidden: string) =>
+        space<string[]>('post', { version, by: { tag: (tags) => new Set(tags.filter((tag) => tag !== hidden)) } });
+      const [before, after] = [tagged(1, 'nothing'), tagged(2, 'private')];
+      for (let i = 0; i < 2; i++) await db.set(before(1), ['public', 'private']);
+      await assert.rejects(db.count(after.by['tag']!.range()), { code: 'index-not-built' });
+      assert.deepEqual((await db.migrate(after)).built, ['tag']);
+    },
+  },
+
+  'each read takes one request': {
+    async run({ db, cluster, sleep }) {
+      await fill(db, 3);
+      await db.count(team);
+      await sleep(200);
+      const requests: Tag[] = [];
+      const counted: readonly Tag[] = [Tag.get, Tag.read, Tag.getAt, Tag.range, Tag.commit];
+      cluster.rules.push({ received: ({ message: [tag] }) => void (counted.includes(tag) && requests.push(tag)), sent() {} });
+      await db.getMany([versioned(0), 'absent']);
+      await db.page(team, { limit: 1 });
+      assert.deepEqual(requests, [Tag.read, Tag.range]);
+    },
+  },
+
+  'the only page covers the updates of its rows': aheadOfIndex(timestampOf(10)),
+  'the first page covers the updates of later rows': aheadOfIndex(timestampOf(1)),
+  'a local page covers the updates before its bound': aheadOfIndex(async ({ db, sleep }) => {
+    const scan = { range: select(team, 8).range, moment: { ...present, staleMs: 300 }, flags: RangeFlag.lookup };
+    return async () => {
+      await sleep(300);
+      return (await new Pager(routerOf(db), asking(routerOf(db), {}), scan).next(10)).at;
+    };
+  }),
+  'the page of a released client covers all updates': aheadOfIndex(async ({ cluster, sleep }) => {
+    const db = await new Promise<Database>((resolve) =>
+      cluster.addClient('released', { random: new Random('released'), hasty: false, release: 'fifth' }, (client) => {
+        resolve(client.db);
+        return sleep(8_000);
+      }),
+    );
+    const scan = { range: select(team, 8).range, moment: present, flags: 0 };
+    return async () => (await new Pager(routerOf(db), asking(routerOf(db), {}), scan).next(10)).at;
+  }),
+} satisfies Record<string, Script>;
+
+export const tryLookupScripts = (seed: number): Promise<string[]> => tryScripts(seed, Object.values(lookupScripts));
