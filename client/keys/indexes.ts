@@ -10,6 +10,7 @@
 import { types } from 'node:util';
 import { inspect } from '../inspect.ts';
 import { invalid } from '../options.ts';
+import { codeAt } from '../wire/code-at.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { messageOf } from '../wire/message-of.ts';
@@ -179,7 +180,18 @@ export function otherFormOf(entry: EncodedKey, row: EncodedKey): EncodedKey | un
 }
 
 export function hasOwnForm({ isUnique }: Index, entry: EncodedKey, row: EncodedKey): boolean {
-  return entry.endsWith(rowPartOf(row)) !== isUnique;
+  return endsWithRow(entry, row) !== isUnique;
+}
+
+/** As `entry.endsWith(rowPartOf(row))`, whose `replaceAll` is slow for the zero bytes of a number. */
+function endsWithRow(entry: EncodedKey, row: EncodedKey): boolean {
+  let at = entry.length - 1;
+  if (codeAt(entry, at--) !== 0) return false;
+  for (let i = row.length - 1; i >= 0; i--) {
+    const byte = codeAt(row, i);
+    if (at < 1 || (byte === 0 && codeAt(entry, at--) !== 0xff) || codeAt(entry, at--) !== byte) return false;
+  }
+  return codeAt(entry, at) === 1;
 }
 
 export function stateKeyOf(space: string, name: string): readonly KeyPart[] {

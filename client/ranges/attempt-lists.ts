@@ -5,12 +5,12 @@
 import type { Obstacle } from '../connection/call.ts';
 import type { Footprint } from '../transaction/footprint.ts';
 import type { EncodedKey } from '../keys/keys.ts';
-import { lookupOf } from '../keys/space.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
 import type { DtpError } from '../wire/errors.ts';
 import { instantAt } from '../wire/instants.ts';
 import { keyBehind } from '../wire/placement/key-range.ts';
+import type { RowReader } from '../wire/messages/packed-rows.ts';
 import type { CommitProtocolName } from '../wire/messages/protocols.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
@@ -30,6 +30,12 @@ export interface Lister {
   readonly deadlineAtMs: number;
   /** The protocol given in the transaction's options, if any. */
   readonly namedProtocol: CommitProtocolName | undefined;
+}
+
+/** How a lookup lists the entries of its index. */
+export interface EntryList<R> {
+  readonly triesPoint: boolean;
+  readonly decode: (reader: RowReader) => R;
 }
 
 export class AttemptLists {
@@ -88,7 +94,7 @@ export class AttemptLists {
     }
   }
 
-  list(selector: Selector, options: RowOptions = {}, triesPoint = false): Rows<Row> {
+  list<R = Row>(selector: Selector, options: RowOptions = {}, lookup?: EntryList<R>): Rows<R> {
     const { router, namedProtocol = 'dtp' } = this.#lister;
     if (this.#over !== null) throw this.#over();
     if (namedProtocol !== 'dtp') throw invalid('protocol', 'for a transaction that lists, dtp', namedProtocol);
@@ -98,7 +104,7 @@ export class AttemptLists {
     const flags =
       flagsOf(options) |
       (this.#holdsSnapshots ? RangeFlag.hold : 0) |
-      (lookupOf(selector) === undefined || this.snapshot !== null ? 0 : RangeFlag.indexRows);
+      (lookup === undefined || this.snapshot !== null ? 0 : RangeFlag.indexRows);
     const listed = this.#footprint.list(range, gap);
     const ask = this.snapshot === null ? this.#footprint.pages.asking(listed, this.#ask) : this.#ask;
     const pager = new Pager(router, ask, {
@@ -108,11 +114,11 @@ export class AttemptLists {
       flags,
       isUrgent: !this.#footprint.defersLimits,
       isValidated: this.snapshot === null,
-      triesPoint: triesPoint && this.snapshot === null && !this.#footprint.changedKeys.includes(range.from),
+      triesPoint: lookup?.triesPoint === true && this.snapshot === null && !this.#footprint.changedKeys.includes(range.from),
     });
     const entries = [...this.#footprint.entries].filter(({ key, change }) => change !== null && !isInGap(key, gap));
     const own = new OwnChanges(entries, range, options);
-    const rowOf = warningOfOtherTypes(router, selection, rowDecoder(space));
+    const rowOf = lookup?.decode ?? (warningOfOtherTypes(router, selection, rowDecoder(space)) as EntryList<R>['decode']);
     void warnOfFamilies(router, selection);
     const seen = (from: EncodedKey, to: EncodedKey, version = 0): void => {
       if (this.#over !== null) throw this.#over();
@@ -176,8 +182,8 @@ export class AttemptLists {
 /**
  * Suppresses unhandled rejections, as for reads: the function may throw for another reason before it awaits the rows.
  */
-export class AttemptRows extends Rows<Row> {
-  override toArray(): Promise<Row[]> {
+export class AttemptRows<R> extends Rows<R> {
+  override toArray(): Promise<R[]> {
     const rows = super.toArray();
     rows.catch(() => {});
     return rows;

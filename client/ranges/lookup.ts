@@ -1,5 +1,7 @@
 /** Lookups outside transactions: reads a page of index entries and the rows that they point to, at the same timestamp. */
 import type { Router } from '../connection/routing.ts';
+import { rowKeyAt } from '../formats/index-entry.ts';
+import { spaceIdOf } from '../formats/space-record.ts';
 import { isBuiltState, isConfirmed } from '../keys/index-states.ts';
 import { hasOwnForm, otherFormOf, rowKeyIn } from '../keys/indexes.ts';
 import { decodeParts } from '../keys/key-parts.ts';
@@ -9,10 +11,9 @@ import { decodeOf } from '../keys/stored.ts';
 import type { OperationOptions } from '../options.ts';
 import { entryOf } from '../transaction/transaction.ts';
 import { DtpError } from '../wire/errors.ts';
-import { noPackedRows, unpackRows, type PackedRows } from '../wire/messages/packed-rows.ts';
+import { noPackedRows, RowReader, unpackRows, type PackedRows } from '../wire/messages/packed-rows.ts';
 import { NEWEST } from '../wire/messages/range-messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
-import { hasExpiry } from '../wire/values/expiry.ts';
 import { mismatchError, requireCoverage } from './index-coverage.ts';
 import {
   isStillTrusted,
@@ -83,8 +84,11 @@ export function rowOfEntry(
     warnOfSkipped(router, index, error);
     return undefined;
   }
-  if (entries.has(entry) || entries.has(target.missingEntry ?? entry))
-    return keysOnly === true ? { key, ...found, value: undefined } : { key, ...found };
+  if (entries.has(entry) || entries.has(target.missingEntry ?? entry)) {
+    const { version, expiresAt } = found;
+    const value = keysOnly === true ? undefined : found.value;
+    return expiresAt === undefined ? { key, value, version } : { key, value, version, expiresAt };
+  }
   const isOfOtherDefinition =
     target.version <= (target.entryVersion ?? -1) && !entries.has(otherFormOf(entry, target.key) ?? entry);
   const canDiffer = (space.versioning !== undefined || space.validator?.hasMigrate === true) && !index.isOfTable;
@@ -127,13 +131,13 @@ export function lookupSource(
       : readMany(router, asking(router, calls), keys, entries.moment);
 
   const targetsOf = async ({ rows, rowsAt = noPackedRows, isPoint }: Page): Promise<Map<EncodedKey, Target>> => {
-    const [stored, isExact] = [byKey(rowsAt), mustMatch(lookup, trust)];
+    const [stored, isExact, space] = [byKey(rowsAt), mustMatch(lookup, trust), spaceIdOf(lookup.space.name)];
     const pointers: { entry: EncodedKey; entryVersion: Version | undefined; key: EncodedKey }[] = [];
-    byKey(rows).forEach(({ version, value }, entry) => {
-      const key = rowKeyIn(lookup.space.name, decodeOf(lookup.index.stateKey, value));
-      const upTo = isExact && !hasExpiry(value) ? Infinity : version;
-      if (key !== null) pointers.push({ entry, entryVersion: isPoint === true ? undefined : upTo, key });
-    });
+    for (const reader = new RowReader(rows); reader.hasRow; reader.advance()) {
+      const key = rowKeyAt(reader, space);
+      const upTo = isExact && reader.bareCell === 0 ? Infinity : reader.version;
+      if (key !== null) pointers.push({ entry: reader.key, entryVersion: isPoint === true ? undefined : upTo, key });
+    }
     const lacking = pointers.filter(({ key }) => !stored.has(key)).map(({ key }) => key);
     if (lacking.length > 0) for (const [key, row] of await readRows(lacking)) stored.set(key, row);
     const found = new Map<EncodedKey, Target>();

@@ -151,8 +151,13 @@ export class Transaction {
   }
 
   /** For layers: the rows behind `list` and `count`. @internal */
-  protected rowsOf(selector: Selector, options: RowOptions | undefined, triesPoint = false): Rows<Row> {
-    return this.#lists.list(selector, options, triesPoint);
+  protected rowsOf(selector: Selector, options: RowOptions | undefined): Rows<Row> {
+    return this.#lists.list(selector, options);
+  }
+
+  /** For lookups. @internal */
+  get lists(): AttemptLists {
+    return this.#lists;
   }
 
   /** For layers: called after every change of a key. `seen` is the stored value, if the attempt has read one. @internal */

@@ -121,7 +121,11 @@ export class ClientRanges {
       const entries: ScanWanted = {
         range,
         at: at === NEWEST ? this.#options.timeline.startedAt : at,
-        ...shape,
+        since: null,
+        resume: null,
+        limit,
+        isReverse: shape.isReverse,
+        withValues,
         isNewest: at === NEWEST,
         deadlineAtMs,
         done: (page) => done(page),

@@ -10,7 +10,7 @@ import type { ListedRange, ReadSet } from '../commit/body.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { ReadFailure, Reads } from '../commit/reads/quorum-reads.ts';
 import type { Topology } from '../membership/topology.ts';
-import { noRows, type Scans } from './scans.ts';
+import type { Scans } from './scans.ts';
 
 export interface ConfirmationsOptions {
   readonly topology: Pick<Topology, 'view'>;
@@ -85,11 +85,13 @@ export class Confirmations {
   #confirmRange(range: ListedRange, atLeast: Version, deadlineAtMs: number, done: Done, failed: Failed): void {
     const read = (since: Version, timestamp: Version, isNewest: boolean): void =>
       this.#options.scans.read({
-        ...noRows,
         range,
         at: timestamp,
         since,
+        resume: null,
         limit: 1,
+        isReverse: false,
+        withValues: false,
         isNewest,
         deadlineAtMs,
         done: ({ rows, upTo }, at) =>

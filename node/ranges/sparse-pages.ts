@@ -23,6 +23,7 @@ export function readFilled(
   const found: PackedRows[] = [];
   let [rows, bytes, replicaRowsMin] = [0, 0, 0];
   const done = (page: Page<PackedRows>, at: number): void => {
+    if (page.next === null && found.length === 0) return wanted.done(page, at);
     const { count } = summaryOf(page.rows);
     const isSparse = 2 * count < wanted.limit - rows;
     if (count > 0) found.push(page.rows);

@@ -1,13 +1,13 @@
 /** Answers a request for the first row of a unique value with point reads. Only a scan can prove that there is none. */
 import type { SpaceId } from '../../client/formats/space-record.ts';
-import { packRows, type PackedRows } from '../../client/wire/messages/packed-rows.ts';
+import { noPackedRows, packRows, type PackedRows } from '../../client/wire/messages/packed-rows.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import { dueMsOf } from '../../client/wire/values/expiry.ts';
 import type { Client } from '../commit/client.ts';
 import { localEntries } from '../commit/reads/local-entries.ts';
 import type { ReadEntry, Reads } from '../commit/reads/quorum-reads.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
-import { rowKeyIn, rowsBehind, type IndexRowsOptions } from './index-rows.ts';
+import { rowKeysIn, rowsBehind, type IndexRowsOptions } from './index-rows.ts';
 
 export interface UniqueEntryOptions extends IndexRowsOptions {
   readonly reads: Pick<Reads, 'get'>;
@@ -35,18 +35,20 @@ export function readUniqueEntry(options: UniqueEntryOptions, wanted: UniqueEntry
   const isLive = ({ value, version }: ReadEntry): boolean =>
     value !== null && (dueMsOf(value, version) ?? Infinity) > clock.wallMs;
   const own = localEntries([key], options)?.[0];
-  const rowKey = own !== undefined && isLive(own) ? rowKeyIn(own.value, space) : null;
-  if (own === undefined || rowKey === null || client.mayRead?.(rowKey) !== true) return fallBack();
+  const copy = own !== undefined && isLive(own) ? packed(key, own) : noPackedRows;
+  const [rowKey] = rowKeysIn(copy, space);
+  if (rowKey === undefined || client.mayRead?.(rowKey) !== true) return fallBack();
   if (wanted.isValidated) {
     // A copy that is probably stale would cost a rerun.
     if (missedWrites.isBehind(topology.partitionOf(key)) || ledger.locks.holderOf(key, false) !== null)
       return fallBack();
-    return done(packed(key, own), { isPoint: true, indexRows: rowsBehind([rowKey], client, options) });
+    return done(copy, { isPoint: true, indexRows: rowsBehind([rowKey], client, options) });
   }
   const found = (entries: ReadEntry[]): void => {
     const [entry, row] = entries as [ReadEntry, ReadEntry];
-    if (!entries.every(isLive) || rowKeyIn(entry.value, space) !== rowKey) return fallBack();
-    done(packed(key, entry), { isPoint: true, rowsAt: packed(rowKey, row) });
+    const current = packed(key, entry);
+    if (!entries.every(isLive) || rowKeysIn(current, space)[0] !== rowKey) return fallBack();
+    done(current, { isPoint: true, rowsAt: packed(rowKey, row) });
   };
   // The scan gets the rest of the time, and reports what is in the way.
   reads.get([key, rowKey], (nowMs() + wanted.deadlineAtMs) / 2, found, fallBack);

@@ -3,8 +3,10 @@
  * merged with the committed ones.
  */
 import type { Router } from '../../connection/routing.ts';
+import { rowKeyAt } from '../../formats/index-entry.ts';
+import { spaceIdOf } from '../../formats/space-record.ts';
 import { serves } from '../../keys/index-states.ts';
-import { rowKeyIn } from '../../keys/indexes.ts';
+import { hasOwnForm } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey, type EncodedKey } from '../../keys/keys.ts';
 import { spaceOf, type LookupDefinition } from '../../keys/space.ts';
@@ -22,22 +24,23 @@ import { checkLookup } from '../../ranges/index-warnings.ts';
 import { lookupPageRows, missingEntryOf, mustMatch, rowOfEntry, type Target } from '../../ranges/lookup.ts';
 import type { Stored } from '../../ranges/point-read.ts';
 import { flagsOf, rowOptionNames, type Row, type RowOptions, type Rows } from '../../ranges/rows.ts';
+import type { Selector } from '../../ranges/selector.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { instantAt } from '../../wire/instants.ts';
-import { packRows } from '../../wire/messages/packed-rows.ts';
+import { packRows, type RowReader } from '../../wire/messages/packed-rows.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { NEWEST } from '../../wire/messages/range-messages.ts';
 import { entriesOf } from './entries.ts';
 import { rowsChangedBy } from './maintenance.ts';
 
 type Found = [entry: EncodedKey, target: Target];
+type Pointer = [entry: EncodedKey, row: EncodedKey | null, version: Version];
 
-/** `listEntries` lists the committed entries in the transaction. */
 export function lookUp(
   router: Router,
   tx: Transaction,
   lookup: LookupDefinition,
-  listEntries: (options: RowOptions, triesPoint: boolean) => Rows<Row>,
+  selector: Selector,
   options: RowOptions = {},
 ): Rows<Row> {
   refuseUnknown(options, rowOptionNames, 'the options of tx.list');
@@ -48,7 +51,9 @@ export function lookUp(
   // A rerun asks a majority, because a lagging replica may be why the attempt lost. `onInvalid` would get a skipped row twice.
   const triesPoint =
     lookup.isOfOneValue && options.limit === 1 && !reverse && attempt.number === 1 && options.onInvalid === undefined;
-  const committed = listEntries({ reverse, pageSize: Math.max(1, Math.min(pageSize, limit)) || 1 }, triesPoint);
+  const space = spaceIdOf(lookup.space.name);
+  const decode = (reader: RowReader): Pointer => [reader.key, rowKeyAt(reader, space), reader.bareCell === 0 && mustMatch(lookup, trust) ? Infinity : reader.version];
+  const committed = tx.lists.list(selector, { reverse, pageSize: Math.max(1, Math.min(pageSize, limit)) || 1 }, { triesPoint, decode });
   const changed = new Set(rowsChangedBy(tx).keys());
   const ownEntries = pendingEntries(tx, lookup);
   ownEntries.catch(() => {}); // The first page reports it, if the caller asks for one.
@@ -75,15 +80,11 @@ export function lookUp(
       trust = knownTrust(router, lookup, tx.moment) ?? (await trustNow());
       own = await ownEntries;
     }
-    const entries: [entry: EncodedKey, row: EncodedKey | null, version: Version][] = [];
+    const entries: Pointer[] = [];
     while (entries.length < count && !isDone) {
       const next = await committed.next();
       if (next.done === true) isDone = true;
-      else {
-        const { key, value, version, expiresAt } = next.value;
-        const upTo = expiresAt === undefined && mustMatch(lookup, trust) ? Infinity : version;
-        entries.push([encodeKey(key), rowKeyIn(lookup.space.name, value), upTo]);
-      }
+      else entries.push(next.value);
     }
     await confirm();
     // The transaction does not wait for the checks, because it may hold a reservation.
@@ -94,10 +95,11 @@ export function lookUp(
     own = own.filter((found) => !isReached(found));
     const fetched = entries
       .filter((found): found is [EncodedKey, EncodedKey, Version] => found[1] !== null && !changed.has(found[1]))
-      .map(async ([entry, key, entryVersion]): Promise<Found> => [
-        entry,
-        { key, entryVersion, ...(await read(key)), missingEntry: await missingEntryOf(lookup, entry, key, read) },
-      ]);
+      .map(async ([entry, key, entryVersion]): Promise<Found> => {
+        const { version, value } = await read(key);
+        const missingEntry = hasOwnForm(lookup.index, entry, key) ? undefined : await missingEntryOf(lookup, entry, key, read);
+        return [entry, { key, entryVersion, version, value, missingEntry }];
+      });
     return [...(await Promise.all(fetched)), ...reached].sort(([a], [b]) => (comesBefore(a, b) ? -1 : 1));
   };
 
@@ -107,7 +109,9 @@ export function lookUp(
       page: async (count) => {
         const found = await page(count);
         targets = new Map(found);
-        return { rows: packRows(found.flatMap(([entry]) => [entry, 0, 0])) };
+        const rows: (EncodedKey | number)[] = [];
+        for (const [entry] of found) rows.push(entry, 0, 0);
+        return { rows: packRows(rows) };
       },
       row: ({ key }) => {
         const target = targets.get(key) as Target;
@@ -122,6 +126,7 @@ export function lookUp(
 /** The entries in the lookup's range that the attempt's changes so far will add. */
 async function pendingEntries(tx: Transaction, { space, index, from, to }: LookupDefinition): Promise<Found[]> {
   const rows = [...rowsChangedBy(tx)].filter(([, key]) => spaceOf(key)?.name === space.name);
+  if (rows.length === 0) return [];
   const found = rows.map(async ([row, key]) => {
     const value = await tx.pendingValue(key);
     return [...entriesOf(space, row, value, [index], []).keys()]

@@ -65,6 +65,7 @@ export function namesOf(message: Message): Readonly<Record<string, unknown>> {
 }
 
 export function addNames<M extends Message>(message: M, names: Readonly<Record<string, unknown>>): M {
+  if (message.length === fieldNames[message[0]].length + 1) return [...message, names] as unknown as M;
   return [...withoutNames(message), { ...namesOf(message), ...names }] as unknown as M;
 }
 

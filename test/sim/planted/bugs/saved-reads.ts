@@ -188,7 +188,7 @@ export const savedReadBugs: readonly PlantedBug[] = [
   {
     name: 'index-rows-of-system',
     wrong: 'A node follows an index entry to a system key.',
-    patches: [{ module: 'node/ranges/index-rows.ts', in: 'rowKeyIn', find: 'isTupleKey($key) && $isOfSpace', replace: 'true' }],
+    patches: [{ module: 'client/formats/index-entry.ts', find: 'isTupleKey($key) && $isOfSpace', replace: 'true' }],
   },
   {
     name: 'conflicts-without-right',
