@@ -151,7 +151,10 @@ export class Database extends Administration {
   ): Promise<ValuesOf<K>>;
   getMany<T = unknown>(keys: readonly Key[], options?: TransactionOptions & ReadOptions): Promise<T[]>;
   getMany(keys: readonly Key[], options?: TransactionOptions & ReadOptions): Promise<unknown[]> {
-    const fromMajority = (others?: TransactionOptions): Promise<unknown[]> => this.transaction((tx) => tx.onlyGet(keys), others);
+    const fromMajority = (others?: TransactionOptions): Promise<unknown[]> => this.transaction((tx) => {
+      tx.footprint.onlyRead = 'expected';
+      return tx.getMany(keys);
+    }, others);
     if (!hasStaleMs(options)) return fromMajority(options);
     return getLocally(this.#router, keys, options, (key, _version, value) => decodeOf(key, value), fromMajority);
   }

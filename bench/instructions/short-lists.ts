@@ -4,8 +4,8 @@ import { upTo } from '../order-entry/inputs.ts';
 import type { Library } from '../order-entry/rows.ts';
 
 /** They need rows of their own, so they run only when they are named. */
-export const shortListCounts = { familyList: 200, familyCommit: 200, indexPage: 60, indexCommit: 60 } as const;
-const [families, teams, teamSize] = [2_400, 240, 20];
+export const shortListCounts = { familyList: 150, familyCommit: 100, indexPage: 25, indexCommit: 25 } as const;
+const [families, teams, teamSize] = [500, 100, 20];
 
 export async function loadShortLists(
   { space }: Library,

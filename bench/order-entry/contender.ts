@@ -5,9 +5,7 @@ import { processorMsOf, processorMsWith } from '../usage.ts';
 import { upTo } from './inputs.ts';
 
 export type Turn = Readonly<Record<'perSecond' | 'p99Ms' | 'calls' | 'serverMs' | 'clientMs', number>>;
-export type KindFigures = { readonly kind: string } & Readonly<
-  Record<'calls' | 'runs' | 'medianMs' | 'p99Ms', number>
->;
+export type KindFigures = { readonly kind: string } & Readonly<Record<'calls' | 'runs' | 'medianMs' | 'p99Ms', number>>;
 
 /** An application on one database. */
 export interface Load {

@@ -5,7 +5,9 @@ import { alternate, medianOf, ratiosOf, sumOf, withRange } from '../runner/round
 import type { Contender, Turn } from './contender.ts';
 import { isolations } from './sql.ts';
 
-export type ContestOptions<Target> = Readonly<Record<'callers' | 'rounds' | 'seconds' | 'warmUp', number>> & { readonly target: readonly Target[] };
+export type ContestOptions<Target> = Readonly<Record<'callers' | 'rounds' | 'seconds' | 'warmUp', number>> & {
+  readonly target: readonly Target[];
+};
 
 /** PostgreSQL has no code to compile. */
 const postgresWarmUpSeconds = 5;
@@ -34,12 +36,20 @@ function print(contenders: readonly Contender[], turns: readonly Turn[][]): void
   }
 }
 
-export async function contest<Target extends string>({ target: chosen, callers, rounds, seconds, warmUp }: ContestOptions<Target>, run: BenchmarkRun, start: (target: Target) => Promise<Contender>): Promise<void> {
+export async function contest<Target extends string>(
+  { target: chosen, callers, rounds, seconds, warmUp }: ContestOptions<Target>,
+  run: BenchmarkRun,
+  start: (target: Target) => Promise<Contender>,
+): Promise<void> {
   const contenders: Contender[] = [];
   for (const target of chosen) {
     say(`Loading and warming up ${target}.`);
     const contender = await start(target);
-    await contender.warmUp(callers, target in isolations ? Math.min(warmUp, postgresWarmUpSeconds) : warmUp, run.warmUps);
+    await contender.warmUp(
+      callers,
+      target in isolations ? Math.min(warmUp, postgresWarmUpSeconds) : warmUp,
+      run.warmUps,
+    );
     contenders.push(contender);
   }
   const turns = await alternate(contenders, { rounds }, (contender) => contender.turn(callers, seconds));
@@ -54,4 +64,3 @@ export async function contest<Target extends string>({ target: chosen, callers, 
     })),
   });
 }
-

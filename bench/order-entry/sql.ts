@@ -31,7 +31,11 @@ export class SqlRunner<Row extends object> {
     };
   }
 
-  async transact(access: 'read only' | 'read write', onRun: () => void, fn: (sql: Query<Row>) => Promise<void>): Promise<void> {
+  async transact(
+    access: 'read only' | 'read write',
+    onRun: () => void,
+    fn: (sql: Query<Row>) => Promise<void>,
+  ): Promise<void> {
     const [client, deadlineMs] = [await this.#pool.connect(), Date.now() + retryMs];
     const sql = this.on(client);
     try {

@@ -22,8 +22,15 @@ export function registerOn({ space }: Library, db: Database, isVersioned: boolea
   return {
     async fill(subscribers) {
       const [ids, options] = [upTo(subscribers), { timeoutMs: 60_000 }];
-      await db.setMany(ids.map((id) => [subscriber(id), { number: numberOf(id), updates: 0, text }]), options);
-      for (const n of upTo(rulesEach)) await db.setMany(ids.map((id) => [rule.family(id)(n), text]), options);
+      await db.setMany(
+        ids.map((id) => [subscriber(id), { number: numberOf(id), updates: 0, text }]),
+        options,
+      );
+      for (const n of upTo(rulesEach))
+        await db.setMany(
+          ids.map((id) => [rule.family(id)(n), text]),
+          options,
+        );
     },
     async get(id, onRun) {
       onRun();

@@ -7,7 +7,11 @@ import { expiryBytes } from '../wire/values/expiry.ts';
 import { isIndexKey, spaceIdOfKey, type SpaceId } from './space-record.ts';
 
 /** By the MessagePack code of a byte string, the size of its length. */
-const lengthBytes = new Map([[0xc4, 1], [0xc5, 2], [0xc6, 4]]);
+const lengthBytes = new Map([
+  [0xc4, 1],
+  [0xc5, 2],
+  [0xc6, 4],
+]);
 
 /**
  * The row that the reader's current entry points to, without a copy of its value. Null unless that is a row of the space: whoever

@@ -114,11 +114,13 @@ export class AttemptLists {
       flags,
       isUrgent: !this.#footprint.defersLimits,
       isValidated: this.snapshot === null,
-      triesPoint: lookup?.triesPoint === true && this.snapshot === null && !this.#footprint.changedKeys.includes(range.from),
+      triesPoint:
+        lookup?.triesPoint === true && this.snapshot === null && !this.#footprint.changedKeys.includes(range.from),
     });
     const entries = [...this.#footprint.entries].filter(({ key, change }) => change !== null && !isInGap(key, gap));
     const own = new OwnChanges(entries, range, options);
-    const rowOf = lookup?.decode ?? (warningOfOtherTypes(router, selection, rowDecoder(space)) as EntryList<R>['decode']);
+    const rowOf =
+      lookup?.decode ?? (warningOfOtherTypes(router, selection, rowDecoder(space)) as EntryList<R>['decode']);
     void warnOfFamilies(router, selection);
     const seen = (from: EncodedKey, to: EncodedKey, version = 0): void => {
       if (this.#over !== null) throw this.#over();

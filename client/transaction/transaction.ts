@@ -121,12 +121,6 @@ export class Transaction {
     return all;
   }
 
-  /** `getMany` for a function that does nothing else. @internal */
-  onlyGet(keys: readonly Key[]): Promise<unknown[]> {
-    this.#footprint.onlyRead = 'expected';
-    return this.getMany(keys);
-  }
-
   /** The value of a key with its version; `undefined` if the key is absent. */
   entry<Value>(key: TypedKey<Value, unknown>): Promise<VersionedValue<Value> | undefined>;
   entry<T = unknown>(key: Key): Promise<VersionedValue<T> | undefined>;

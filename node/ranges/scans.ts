@@ -52,7 +52,9 @@ export interface ScanWanted extends PageWanted {
   /** Limits the scan to this node's partitions, and requests the digests of some. From feature level 4 on. */
   readonly ownPartitions?: { readonly digestsOf: readonly number[] } | undefined;
   /** For scans that should agree on a timestamp. They propose `at` itself, and prefer the same replicas: those for this partition. */
-  readonly partOf?: { readonly partition: number; readonly onAnswer: ((from: string, page: ReplicaPage) => void) | undefined } | undefined;
+  readonly partOf?:
+    | { readonly partition: number; readonly onAnswer: ((from: string, page: ReplicaPage) => void) | undefined }
+    | undefined;
   readonly deadlineAtMs: number;
   readonly done: (page: Page<PackedRows>, at: Version, digests?: ReplicaDigests) => void;
   readonly failed: ScanFailed;
@@ -129,9 +131,21 @@ export class Scans {
     const tombstonesOf = since === null && limit > 0 && !isSingleKey(range) && !range.only ? [] : undefined;
     // One shape for the scans of all callers keeps its readers fast.
     const uniform: ScanWanted = {
-      range, at, since, limit, isNewest, tombstonesOf,
-      resume: wanted.resume, isReverse: wanted.isReverse, withValues: wanted.withValues, replicaRowsMin: wanted.replicaRowsMin ?? 0,
-      ownPartitions: wanted.ownPartitions, partOf: wanted.partOf, deadlineAtMs: wanted.deadlineAtMs, done: wanted.done, failed: wanted.failed,
+      range,
+      at,
+      since,
+      limit,
+      isNewest,
+      tombstonesOf,
+      resume: wanted.resume,
+      isReverse: wanted.isReverse,
+      withValues: wanted.withValues,
+      replicaRowsMin: wanted.replicaRowsMin ?? 0,
+      ownPartitions: wanted.ownPartitions,
+      partOf: wanted.partOf,
+      deadlineAtMs: wanted.deadlineAtMs,
+      done: wanted.done,
+      failed: wanted.failed,
     };
     this.#begin(uniform, isNewest && wanted.partOf === undefined ? this.proposal(at) : at, isNewest, false);
   }

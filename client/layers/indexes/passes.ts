@@ -274,7 +274,12 @@ export async function staleAmong(
       if (produced?.has(entry.key) !== false) continue;
       const inOtherForm = produced.has(otherFormOf(entry.key, key) ?? entry.key) ? key : undefined;
       const hasRow = dueMsOf(entry.value, entry.version) === dueMsOf(value, version);
-      stale.push({ entry, inOtherForm, hasRow, isOfOtherDefinition: inOtherForm === undefined && version <= entry.version });
+      stale.push({
+        entry,
+        inOtherForm,
+        hasRow,
+        isOfOtherDefinition: inOtherForm === undefined && version <= entry.version,
+      });
     }
     byRow.delete(key);
   });

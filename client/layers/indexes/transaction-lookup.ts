@@ -52,8 +52,16 @@ export function lookUp(
   const triesPoint =
     lookup.isOfOneValue && options.limit === 1 && !reverse && attempt.number === 1 && options.onInvalid === undefined;
   const space = spaceIdOf(lookup.space.name);
-  const decode = (reader: RowReader): Pointer => [reader.key, rowKeyAt(reader, space), reader.bareCell === 0 && mustMatch(lookup, trust) ? Infinity : reader.version];
-  const committed = tx.lists.list(selector, { reverse, pageSize: Math.max(1, Math.min(pageSize, limit)) || 1 }, { triesPoint, decode });
+  const decode = (reader: RowReader): Pointer => [
+    reader.key,
+    rowKeyAt(reader, space),
+    reader.bareCell === 0 && mustMatch(lookup, trust) ? Infinity : reader.version,
+  ];
+  const committed = tx.lists.list(
+    selector,
+    { reverse, pageSize: Math.max(1, Math.min(pageSize, limit)) || 1 },
+    { triesPoint, decode },
+  );
   const changed = new Set(rowsChangedBy(tx).keys());
   const ownEntries = pendingEntries(tx, lookup);
   ownEntries.catch(() => {}); // The first page reports it, if the caller asks for one.
@@ -97,7 +105,9 @@ export function lookUp(
       .filter((found): found is [EncodedKey, EncodedKey, Version] => found[1] !== null && !changed.has(found[1]))
       .map(async ([entry, key, entryVersion]): Promise<Found> => {
         const { version, value } = await read(key);
-        const missingEntry = hasOwnForm(lookup.index, entry, key) ? undefined : await missingEntryOf(lookup, entry, key, read);
+        const missingEntry = hasOwnForm(lookup.index, entry, key)
+          ? undefined
+          : await missingEntryOf(lookup, entry, key, read);
         return [entry, { key, entryVersion, version, value, missingEntry }];
       });
     return [...(await Promise.all(fetched)), ...reached].sort(([a], [b]) => (comesBefore(a, b) ? -1 : 1));

@@ -1,6 +1,6 @@
 /** Decides what one attempt does with the entries that a row has both before and after an update (docs/how-features-work.md). */
 import type { Router } from '../../connection/routing.ts';
-import type { SpaceDefinition } from '../../keys/space.ts';
+import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import type { Stored } from '../../ranges/point-read.ts';
 import { knownRecord, readRecord } from '../../schemas/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
@@ -26,7 +26,7 @@ export class UnchangedEntries {
   /** Whether the entries are known to be stored as they should be, so that they need neither a check nor a write. */
   mayStay(space: SpaceDefinition, admission: Admission | undefined, before: Stored, value: Value): boolean {
     if (admission === undefined || before.value === null || value === null) return false;
-    const versions = [admission.schemaVersion, schemaVersionOf(before.value), schemaVersionOf(value)];
+    const versions = [schemaVersionFor(space), schemaVersionOf(before.value), schemaVersionOf(value)];
     if (versions.some(({ version }) => version !== admission.claim) || !keepsExpiry(before, value)) return false;
     // A lookup finds the held rows of its later pages by their held entries.
     return !joinedAttempts.has(this.#tx.attempt()) && this.#isMigrated(space, admission.claim);

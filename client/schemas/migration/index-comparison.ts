@@ -62,7 +62,8 @@ export class IndexComparison {
     for await (const { rows, moment } of pagesOf(entries)) {
       const page = { rows: rows.filter((entry) => this.#mayDiffer(rowOf(entry))), moment };
       const stale = await staleAmong({ db, space, calls }, page, ({ key, value }) => entriesIfKnown(space, key, value));
-      if (stale.some((entry) => entry.isOfOtherDefinition === true || (isEnforced && entry.hasRow === true))) return false;
+      if (stale.some((entry) => entry.isOfOtherDefinition === true || (isEnforced && entry.hasRow === true)))
+        return false;
     }
     return true;
   }

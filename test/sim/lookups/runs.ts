@@ -48,7 +48,14 @@ function planOf(seed: number): Plan {
       detours: [{ from, to, extraMs: random.pick([5, 20, 60]) }],
       clocks: nodes.map((id) => ({ skewMs: id === from ? random.pick([0, 300]) : 0, driftPpm: 0 })),
     },
-    clients: plan.clients.slice(0, 3).map((client) => ({ ...client, operations: 12, pauseMs: situation === 'move' ? 40 : 5, cacheBytes: random.pick([0, 1_000_000]) })),
+    clients: plan.clients
+      .slice(0, 3)
+      .map((client) => ({
+        ...client,
+        operations: 12,
+        pauseMs: situation === 'move' ? 40 : 5,
+        cacheBytes: random.pick([0, 1_000_000]),
+      })),
   };
 }
 
@@ -80,7 +87,11 @@ export async function runLookups(seed: number): Promise<Findings & { readonly ep
   // The last outcomes reach the journals.
   await world.runFor(100);
   const { failures, observations } = workload.check();
-  return { failures: [...cluster.failures, ...failures, ...chronicle.check().failures], observations, epochs: epochs.size };
+  return {
+    failures: [...cluster.failures, ...failures, ...chronicle.check().failures],
+    observations,
+    epochs: epochs.size,
+  };
 }
 
 export const tryLookups = async (seed: number): Promise<readonly string[]> => (await runLookups(seed)).failures;

@@ -17,12 +17,17 @@ import { strand } from '../planted/held-keys.ts';
 
 type User = { email: string; team?: number; visits?: number };
 const users = (more: { version?: number; unique?: 'email'[] } = {}) =>
-  space<User, 'email' | 'team'>('user', { by: { email: (row) => row.email, team: (row) => row.team }, unique: ['email'], ...more });
+  space<User, 'email' | 'team'>('user', {
+    by: { email: (row) => row.email, team: (row) => row.team },
+    unique: ['email'],
+    ...more,
+  });
 const [plain, versioned] = [users(), users({ version: 1 })];
 const team = versioned.by.team.equals(1);
 const alone = { nodes: 1, replicationFactor: 1 };
 
-const visit = async (tx: Transaction, key: Key): Promise<void> => tx.set(key, { ...(await tx.get<User>(key)), visits: 1 });
+const visit = async (tx: Transaction, key: Key): Promise<void> =>
+  tx.set(key, { ...(await tx.get<User>(key)), visits: 1 });
 const fill = (db: Database, count: number): Promise<unknown> =>
   db.setMany(Array.from({ length: count }, (_, id) => [versioned(id), { email: `${id}`, team: 1 }]));
 
@@ -50,17 +55,21 @@ function aheadOfIndex(prepare: (scene: Scene) => Promise<() => Promise<number | 
   };
 }
 
-const timestampOf = (limit: number) => async ({ db }: Scene) => async () => {
-  const list = db.list(team, { limit });
-  await list.toArray();
-  return list.at;
-};
+const timestampOf =
+  (limit: number) =>
+  async ({ db }: Scene) =>
+  async () => {
+    const list = db.list(team, { limit });
+    await list.toArray();
+    return list.at;
+  };
 
 export const lookupScripts = {
   'an update writes only the entries that it changes': {
     shape: alone,
     async run({ db }) {
-      const written = async (row: User, options = {}): Promise<number> => entriesAt(db, await db.set(versioned(1), row, options));
+      const written = async (row: User, options = {}): Promise<number> =>
+        entriesAt(db, await db.set(versioned(1), row, options));
       assert.equal(await written({ email: 'a', team: 1 }), 2);
       assert.equal(await written({ email: 'a', team: 1, visits: 1 }), 0);
       assert.equal(await written({ email: 'a', team: 2 }), 1);
@@ -74,8 +83,14 @@ export const lookupScripts = {
     shape: alone,
     async run({ db }) {
       await db.set(plain(1), { email: 'a' });
-      await db.setMany([[['user', 2], { email: 'a' }], [['user', 3], { email: 'b' }]]);
-      await assert.rejects(db.transaction((tx) => visit(tx, plain(2))), { code: 'unique-violation' });
+      await db.setMany([
+        [['user', 2], { email: 'a' }],
+        [['user', 3], { email: 'b' }],
+      ]);
+      await assert.rejects(
+        db.transaction((tx) => visit(tx, plain(2))),
+        { code: 'unique-violation' },
+      );
       await db.transaction((tx) => visit(tx, plain(3)));
       assert.equal((await db.first(plain.by.email.equals('b')))?.key[1], 3);
     },
@@ -161,7 +176,10 @@ export const lookupScripts = {
       await sleep(200);
       const requests: Tag[] = [];
       const counted: readonly Tag[] = [Tag.get, Tag.read, Tag.getAt, Tag.range, Tag.commit];
-      cluster.rules.push({ received: ({ message: [tag] }) => void (counted.includes(tag) && requests.push(tag)), sent() {} });
+      cluster.rules.push({
+        received: ({ message: [tag] }) => void (counted.includes(tag) && requests.push(tag)),
+        sent() {},
+      });
       await db.getMany([versioned(0), 'absent']);
       await db.page(team, { limit: 1 });
       assert.deepEqual(requests, [Tag.read, Tag.range]);

@@ -59,7 +59,9 @@ export class Members {
         (isAffected(write) || isAffected(this.#commits.writeAt(write.key, write.version - 1))),
     );
     const least = Math.max(0, ...earlier.map(({ version }) => version));
-    return [least, ...this.#writes.map(({ version }) => version)].some((at) => at >= least && this.isTrueAt(sighting, at));
+    return [least, ...this.#writes.map(({ version }) => version)].some(
+      (at) => at >= least && this.isTrueAt(sighting, at),
+    );
   }
 
   /** After each write, the row has all its entries, with its expiry. */

@@ -23,10 +23,25 @@ interface Call {
   readonly client: Client;
   readonly options: TransactionOptions;
   /** Records what the latest attempt has seen and written. */
-  readonly saw: (matches: Sighting['matches'], rows: readonly (Member | undefined)[], written?: readonly Member[]) => void;
+  readonly saw: (
+    matches: Sighting['matches'],
+    rows: readonly (Member | undefined)[],
+    written?: readonly Member[],
+  ) => void;
 }
 
-const kinds = ['getMany', 'first', 'list', 'localList', 'find', 'update', 'update', 'updatePair', 'updatePair', 'invite'] as const;
+const kinds = [
+  'getMany',
+  'first',
+  'list',
+  'localList',
+  'find',
+  'update',
+  'update',
+  'updatePair',
+  'updatePair',
+  'invite',
+] as const;
 
 const spaceFor = (isVersioned: boolean) =>
   space<Member, 'email' | 'team'>('member', {
@@ -75,7 +90,12 @@ class Lookups implements Workload {
     if (!client.hasty && error !== undefined && error.code !== 'unique-violation') throw error;
     this.#recorder[outcome === 'failed' ? 'fail' : outcome](id);
     if (outcome === 'ok' && read !== undefined)
-      this.#reads.push({ what: `T${id} (${kind})`, sighting: read, sinceMs: begunMs - (isLocal ? staleMs : 0), awaitsHolds: !isLocal });
+      this.#reads.push({
+        what: `T${id} (${kind})`,
+        sighting: read,
+        sinceMs: begunMs - (isLocal ? staleMs : 0),
+        awaitsHolds: !isLocal,
+      });
     client.ended(outcome, `T${id} ${error?.message ?? ''}`, error?.code === 'unique-violation' ? undefined : error);
   }
 
@@ -102,7 +122,10 @@ class Lookups implements Workload {
       rows.push(...page.rows);
       cursor = page.next;
     } while (cursor !== undefined);
-    saw((row) => row.team === (team ?? row.team), rows.map(({ value }) => value));
+    saw(
+      (row) => row.team === (team ?? row.team),
+      rows.map(({ value }) => value),
+    );
   }
 
   localList(call: Call): Promise<void> {
@@ -155,7 +178,10 @@ class Lookups implements Workload {
   }
 
   check(): Findings {
-    const members = new Members(this.#chronicle.commits, ids.map((id) => encodeKey(this.#key(id))));
+    const members = new Members(
+      this.#chronicle.commits,
+      ids.map((id) => encodeKey(this.#key(id))),
+    );
     const serial = findingsOf(checkSerializable(this.#recorder.history()));
     const failures = [...serial.failures, ...this.#failures, ...members.wrongEntries(spaceOf(this.#key(0))!.indexes)];
     for (const [attempt, sighting] of this.#updates) {
@@ -166,7 +192,8 @@ class Lookups implements Workload {
     for (const { what, sighting, sinceMs, awaitsHolds } of this.#reads) {
       const isEarlier = (decidedMs: number, attempt: number): boolean =>
         decidedMs < sinceMs || (awaitsHolds && (this.#decidedElsewhereMs.get(attempt) ?? Infinity) < sinceMs);
-      if (!members.isCurrent(sighting, isEarlier)) failures.push(`wrong-lookup: ${what} saw ${JSON.stringify(sighting.rows)}`);
+      if (!members.isCurrent(sighting, isEarlier))
+        failures.push(`wrong-lookup: ${what} saw ${JSON.stringify(sighting.rows)}`);
     }
     return { failures, observations: serial.observations + this.#reads.length };
   }
@@ -192,9 +219,21 @@ class Lookups implements Workload {
       return 'commit';
     };
     return {
-      ...{ name: 'other', decides: true, outcome, commit: outcome, rollback: outcome, pending: () => Promise.resolve([]) },
+      ...{
+        name: 'other',
+        decides: true,
+        outcome,
+        commit: outcome,
+        rollback: outcome,
+        pending: () => Promise.resolve([]),
+      },
       begin: (branch) =>
-        Promise.resolve({ handle: null, prepare: () => Promise.resolve(), finish: (wanted) => finish(branch, wanted), release() {} }),
+        Promise.resolve({
+          handle: null,
+          prepare: () => Promise.resolve(),
+          finish: (wanted) => finish(branch, wanted),
+          release() {},
+        }),
     };
   }
 }

@@ -355,7 +355,11 @@ describe('a lookup', () => {
       encodeValue(7),
       ...[accessKey, ...keys].map((key) => encodeValue(Buffer.from(key, 'latin1'))),
     ];
-    const rows = rowsBehind(rowKeysIn(packRows(cells.flatMap((cell, i) => [`e${i}`, 1, cell])), 'user'), { mayRead: () => true }, replica);
+    const rows = rowsBehind(
+      rowKeysIn(packRows(cells.flatMap((cell, i) => [`e${i}`, 1, cell])), 'user'),
+      { mayRead: () => true },
+      replica,
+    );
     expect(rows.filter((_, i) => i % 3 === 0)).toEqual(keys.slice(0, 2));
   });
 });

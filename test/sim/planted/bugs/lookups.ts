@@ -8,21 +8,78 @@ const unchanged = 'client/layers/indexes/unchanged-entries.ts';
 
 const inTrial =
   (trial: Trial) =>
-  (name: string, wrong: string, [module, find, replace]: readonly [string, string, string]): PlantedBug => ({ name, wrong, trial, patches: [{ module, find, replace }] });
+  (name: string, wrong: string, [module, find, replace]: readonly [string, string, string]): PlantedBug => ({
+    name,
+    wrong,
+    trial,
+    patches: [{ module, find, replace }],
+  });
 const [seeded, scripted] = [inTrial('lookups'), inTrial('lookupScripts')];
 
 export const lookupBugs: readonly PlantedBug[] = [
-  seeded('lookup-many-unconfirmed', 'A node reports its copies as confirmed although one is stale.', ['node/commit/reads/client-reads.ts', '$stale === null ? $confirmed : $fallBack()', '$confirmed']),
-  seeded('lookup-first-from-copies', 'The first row of a unique value comes from one replica.', [point, '$reads.get($keys, $deadline, $found, $fallBack)', 'localEntries($keys, options) ? $found(localEntries($keys, options)!) : $fallBack()']),
-  seeded('lookup-rows-of-other-time', 'The rows of a page are not read again when its timestamp rises.', [page, 'this.$rows?.page.upTo === this.$at', 'true']),
-  seeded('lookup-entries-of-other-time', 'The entries of a page are not read again when its timestamp rises.', [page, 'this.$entries.upTo < this.$at', 'false']),
-  seeded('lookup-entry-keeps-expiry', 'An update that changes the expiry leaves the entries alone.', [unchanged, '!keepsExpiry($before, $value)', 'false']),
-  scripted('lookup-misses-rows', 'The timestamp of a page does not cover its rows.', [page, 'isNewest: this.$isOpen', 'isNewest: this.$isOpen && range.only === undefined']),
-  scripted('lookup-misses-later-pages', 'The timestamp covers only the rows of the first page.', [page, '$page.next === null', 'true']),
-  scripted('lookup-of-released-client', 'The timestamp for a released client covers only the entries.', ['node/ranges/client-ranges.ts', '!isSingleKey($range)', 'false']),
-  scripted('lookup-local-too-stale', 'A local page is fresh only for the partitions of its replica.', ['node/ranges/local/freshness.ts', 'topology.own.length === topology.view.partitions', 'true']),
-  scripted('lookup-passes-held-row', 'A joined transaction holds a row without its entries.', [unchanged, '!joinedAttempts.has($attempt)', 'true']),
-  scripted('lookup-first-expired', 'A point read returns a row that has expired.', [point, '$due > $clock.wallMs', 'true']),
-  scripted('lookup-entry-not-validated', 'A commit leaves out the unique entry that a lookup has read.', ['client/transaction/footprint.ts', '!this.#becomesRead($each)', '!$each.isPoint']),
-  scripted('lookup-renewal-unchecked', 'An update takes an unchanged unique value from another row.', ['node/commit/coordinator/operations.ts', 'Buffer.compare($stored, $operand) !== 0', 'false']),
+  seeded('lookup-many-unconfirmed', 'A node reports its copies as confirmed although one is stale.', [
+    'node/commit/reads/client-reads.ts',
+    '$stale === null ? $confirmed : $fallBack()',
+    '$confirmed',
+  ]),
+  seeded('lookup-first-from-copies', 'The first row of a unique value comes from one replica.', [
+    point,
+    '$reads.get($keys, $deadline, $found, $fallBack)',
+    'localEntries($keys, options) ? $found(localEntries($keys, options)!) : $fallBack()',
+  ]),
+  seeded('lookup-rows-of-other-time', 'The rows of a page are not read again when its timestamp rises.', [
+    page,
+    'this.$rows?.page.upTo === this.$at',
+    'true',
+  ]),
+  seeded('lookup-entries-of-other-time', 'The entries of a page are not read again when its timestamp rises.', [
+    page,
+    'this.$entries.upTo < this.$at',
+    'false',
+  ]),
+  seeded('lookup-entry-keeps-expiry', 'An update that changes the expiry leaves the entries alone.', [
+    unchanged,
+    '!keepsExpiry($before, $value)',
+    'false',
+  ]),
+  scripted('lookup-misses-rows', 'The timestamp of a page does not cover its rows.', [
+    page,
+    'isNewest: this.$isOpen',
+    'isNewest: this.$isOpen && range.only === undefined',
+  ]),
+  scripted('lookup-misses-later-pages', 'The timestamp covers only the rows of the first page.', [
+    page,
+    '$page.next === null',
+    'true',
+  ]),
+  scripted('lookup-of-released-client', 'The timestamp for a released client covers only the entries.', [
+    'node/ranges/client-ranges.ts',
+    '!isSingleKey($range)',
+    'false',
+  ]),
+  scripted('lookup-local-too-stale', 'A local page is fresh only for the partitions of its replica.', [
+    'node/ranges/local/freshness.ts',
+    'topology.own.length === topology.view.partitions',
+    'true',
+  ]),
+  scripted('lookup-passes-held-row', 'A joined transaction holds a row without its entries.', [
+    unchanged,
+    '!joinedAttempts.has($attempt)',
+    'true',
+  ]),
+  scripted('lookup-first-expired', 'A point read returns a row that has expired.', [
+    point,
+    '$due > $clock.wallMs',
+    'true',
+  ]),
+  scripted('lookup-entry-not-validated', 'A commit leaves out the unique entry that a lookup has read.', [
+    'client/transaction/footprint.ts',
+    '!this.#becomesRead($each)',
+    '!$each.isPoint',
+  ]),
+  scripted('lookup-renewal-unchecked', 'An update takes an unchanged unique value from another row.', [
+    'node/commit/coordinator/operations.ts',
+    'Buffer.compare($stored, $operand) !== 0',
+    'false',
+  ]),
 ];
