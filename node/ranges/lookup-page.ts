@@ -43,8 +43,9 @@ interface Targets {
 export class LookupPage {
   readonly #options: LookupPageOptions;
   readonly #lookup: Lookup;
-  /** The highest timestamp of any answer so far. */
-  #at: Version;
+  readonly #proposed: Version;
+  /** The highest timestamp of any answer so far. A node that cannot write may answer below the proposed one. */
+  #at = 0;
   /** The timestamp may still rise, because it is not known to cover all acknowledged updates. */
   #isOpen: boolean;
   #isVersioned: boolean;
@@ -64,7 +65,7 @@ export class LookupPage {
     this.#isOpen = isNewest;
     this.#isVersioned = options.spaceRules.isInForce(lookup.space);
     // Below the votes that are undecided here, each update in a busy space would cost another round.
-    this.#at = isNewest ? options.scans.proposal(this.#isVersioned ? Math.max(at, options.clock.last) : at) : at;
+    this.#proposed = isNewest ? options.scans.proposal(this.#isVersioned ? Math.max(at, options.clock.last) : at) : at;
   }
 
   read(): void {
@@ -149,7 +150,7 @@ export class LookupPage {
     this.#running++;
     return {
       range,
-      at: this.#at,
+      at: this.#at || this.#proposed,
       since: null,
       resume: null,
       limit,

@@ -36,6 +36,12 @@ describe('the benchmarks', () => {
     expect(readFileSync(path.join(out, 'protocols.svg'), 'utf8')).toMatch(/^<svg/);
   });
 
+  it('read-mostly: pass the audits of every target', async () => {
+    const brief = ['--subscribers', '200', '--rounds', '1', '--seconds', '1', '--warm-up', '0'];
+    const { code, output } = await bench('read-mostly', ...brief, '--out', directory);
+    expect(code, output).toBe(0);
+  });
+
   it('order-entry: pass the audits of every target', async () => {
     const { code, output } = await bench('order-entry', '--items', '100', '--warehouses', '1', '--rounds', '1', '--seconds', '1', '--warm-up', '0', '--out', directory);
     expect(output).toContain('All that was acknowledged is there.');

@@ -74,8 +74,8 @@ export const lookupBugs: readonly PlantedBug[] = [
   ]),
   scripted('lookup-entry-not-validated', 'A commit leaves out the unique entry that a lookup has read.', [
     'client/transaction/footprint.ts',
-    '!this.#becomesRead($each)',
-    '!$each.isPoint',
+    'isSeen($each) && !this.$becomesRead($each)',
+    'isSeen($each) && !$each.isPoint',
   ]),
   scripted('lookup-renewal-unchecked', 'An update takes an unchanged unique value from another row.', [
     'node/commit/coordinator/operations.ts',

@@ -37,8 +37,8 @@ export const savedReadBugs: readonly PlantedBug[] = [
     patches: [
       {
         module: 'client/ranges/attempt-lists.ts',
-        find: '$pager.firstAt as Version',
-        replace: 'Math.max($pager.firstAt as Version, this.presumedVersion - instantAt(100) + instantAt(0))',
+        find: '$pager.firstAt ?? $version',
+        replace: 'Math.max($pager.firstAt ?? $version, this.presumedVersion - instantAt(100) + instantAt(0))',
       },
     ],
   },
