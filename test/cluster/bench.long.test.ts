@@ -39,7 +39,8 @@ describe('the benchmarks', () => {
   it('read-mostly: pass the audits of every target', async () => {
     const brief = ['--subscribers', '200', '--rounds', '1', '--seconds', '1', '--warm-up', '0'];
     const { code, output } = await bench('read-mostly', ...brief, '--out', directory);
-    expect(code, output).toBe(0);
+    expect(output).toContain('All that was acknowledged is there.');
+    expect(code).toBe(0);
   });
 
   it('order-entry: pass the audits of every target', async () => {

@@ -169,12 +169,12 @@ export const lookupScripts = {
     },
   },
 
-  'the only node serves lookups while its disk is full': {
+  'the only node serves lookups while its disk rejects writes': {
     shape: alone,
     async run({ db, cluster, sleep }) {
       await fill(db, 3);
-      cluster.world.host('n1').disk.faults.full = true;
-      await assert.rejects(db.set('refused', new Uint8Array(500_000), { timeoutMs: 1_000 }));
+      cluster.world.host('n1').disk.faults.readOnly = true;
+      await assert.rejects(db.set('refused', 1, { timeoutMs: 1_000 }));
       await sleep(1_000);
       assert.equal((await db.list(team, { pageSize: 1, timeoutMs: 1_000 }).toArray()).length, 3);
     },
