@@ -8,8 +8,9 @@ it.each(Object.entries(lookupScripts))('%s', async (_name, script) => {
 });
 
 it.each(situations)('lookups are strictly serializable: %s', async (situation) => {
-  const { failures, observations, epochs } = await runLookups(situations.indexOf(situation));
+  const { failures, observations, epochs, paths } = await runLookups(situations.indexOf(situation));
   expect(failures).toEqual([]);
   expect(observations).toBeGreaterThan(20);
   expect(epochs > 1).toBe(situation === 'move');
+  expect(paths.has('rowsAt') || paths.has('isPoint,indexRows')).toBe(situation !== 'level 5');
 });

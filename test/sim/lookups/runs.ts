@@ -1,4 +1,6 @@
 /** Short runs of the workload `lookups`. In each, one node lags and one clock is ahead, and the seed chooses what else happens. */
+import { namesOf } from '../../../client/wire/messages/fields.ts';
+import { Tag, type Message } from '../../../client/wire/messages/messages.ts';
 import { SimCluster } from '../../../node/testing/cluster.ts';
 import type { Injection } from '../../../node/testing/faults/fault.ts';
 import { allOf } from '../../../node/testing/plan/releases.ts';
@@ -45,42 +47,55 @@ function planOf(seed: number): Plan {
     },
     conditions: {
       ...plan.conditions,
-      detours: [{ from, to, extraMs: random.pick([5, 20, 60]) }],
+      detours: [{ from, to, extraMs: random.pick([20, 60]) }],
       clocks: nodes.map((id) => ({ skewMs: id === from ? random.pick([0, 300]) : 0, driftPpm: 0 })),
     },
-    clients: plan.clients
-      .slice(0, 3)
-      .map((client) => ({
-        ...client,
-        operations: 12,
-        pauseMs: situation === 'move' ? 40 : 5,
-        cacheBytes: random.pick([0, 1_000_000]),
-      })),
+    clients: plan.clients.slice(0, 3).map((client) => ({
+      ...client,
+      operations: 14,
+      // Clients prefer the node that is most current, so each gets only one while all have every row.
+      turnedAwayBy:
+        nodes.length > 3 || situation === 'move' ? [] : nodes.filter((id) => id !== (client.number === 1 ? to : from)),
+      pauseMs: situation === 'move' ? 40 : client.number === 1 ? 20 : 5,
+      cacheBytes: random.pick([0, 1_000_000]),
+    })),
   };
 }
 
 /** Unlike a general run, it neither measures rates nor heals the cluster, which would cost several times as much. */
-export async function runLookups(seed: number): Promise<Findings & { readonly epochs: number }> {
+export async function runLookups(
+  seed: number,
+): Promise<Findings & { readonly epochs: number; readonly paths: Set<string> }> {
   const plan = planOf(seed);
   const [world, random, epochs] = [new World({ seed: plan.seed }), new Random(plan.seed), new Set<number>()];
   const cluster = new SimCluster(world, plan.shape, plan.conditions);
   const [chronicle, nemesis] = [new Chronicle(world, plan), new Nemesis(cluster, plan.injections)];
   const workload = workloads[plan.workload]!(random, () => world.nowMs, chronicle);
+  // The names of an answer show which path has produced it.
+  const paths = new Set<string>();
+  const note = (message: Message): unknown =>
+    (message[0] === Tag.ranged || message[0] === Tag.values) && paths.add(Object.keys(namesOf(message)).join());
+  cluster.rules.push({ received() {}, sent: ({ message }) => void note(message) });
   chronicle.open(cluster.rules);
   for (const id of cluster.ids) cluster.start(id);
   let setUp: Promise<void> | undefined;
-  for (const { number, routing, cacheBytes, operations, pauseMs } of plan.clients) {
+  for (const { number, routing, cacheBytes, operations, pauseMs, turnedAwayBy } of plan.clients) {
+    for (const node of turnedAwayBy) world.network.refuse(node, `c${number}`);
     const options = { random: random.fork(`c${number}`), hasty: false, routing, cacheBytes };
     cluster.addClient(`c${number}`, options, async (client) => {
       await (setUp ??= workload.setUp(client).then(() => nemesis.start()));
       const { changes } = plan.shape;
       const moving = number === 1 && changes ? client.sleep(1).then(() => operate(cluster, changes, client)) : null;
+      const calls: Promise<void>[] = [];
       for (let i = 0; i < operations; i++) {
         await client.sleep(client.random.exponential(pauseMs));
-        await workload.act(client);
+        const act = (): Promise<void> => workload.act(client);
+        // The client of the lagging node does not wait, or it would make few calls while the others write.
+        if (number === 1) calls.push(act());
+        else await act();
         epochs.add(client.epoch());
       }
-      await moving;
+      await Promise.all([moving, ...calls]);
     });
   }
   await world.until(() => cluster.clientsDone || cluster.failures.length > 0, 120_000);
@@ -90,6 +105,7 @@ export async function runLookups(seed: number): Promise<Findings & { readonly ep
   return {
     failures: [...cluster.failures, ...failures, ...chronicle.check().failures],
     observations,
+    paths,
     epochs: epochs.size,
   };
 }

@@ -24,6 +24,7 @@ const users = (more: { version?: number; unique?: 'email'[] } = {}) =>
   });
 const [plain, versioned] = [users(), users({ version: 1 })];
 const team = versioned.by.team.equals(1);
+const threeGroups = { nodes: 3, replicationFactor: 1, partitions: 8 };
 const alone = { nodes: 1, replicationFactor: 1 };
 
 const visit = async (tx: Transaction, key: Key): Promise<void> =>
@@ -36,19 +37,25 @@ async function entriesAt(db: Database, { version }: { version: number }): Promis
   return entries.filter((entry) => entry.version === version).length;
 }
 
-/** Updates a row at a version that the nodes of other groups have not reached. `covers` returns the timestamp of a lookup. */
+/** Updates a row at a version that the nodes of other groups have not reached. */
+async function updateAhead(db: Database, id: number): Promise<number> {
+  const now = (await db.set(versioned(id), { email: `${id}`, team: 1 })).version;
+  await readAt(routerOf(db), encodeKey(versioned(id)), { at: now + 900 * ticksPerMs, line: null }, {});
+  await db.transaction((tx) => visit(tx, versioned(id)));
+  return (await db.entry(versioned(id)))!.version;
+}
+
+/** `covers` returns the timestamp of a lookup. */
 function aheadOfIndex(prepare: (scene: Scene) => Promise<() => Promise<number | undefined>>): Script {
   return {
-    shape: { nodes: 3, replicationFactor: 1, partitions: 8 },
+    shape: threeGroups,
     async run(scene) {
       const { db, sleep } = scene;
-      await fill(db, 6);
+      await fill(db, 4);
       const covers = await prepare(scene);
-      for (let id = 0; id < 6; id++) {
+      for (let id = 0; id < 4; id++) {
         await sleep(1_000);
-        const now = (await db.set(versioned(id), { email: `${id}`, team: 1 })).version;
-        await readAt(routerOf(db), encodeKey(versioned(id)), { at: now + 900 * ticksPerMs, line: null }, {});
-        const { version } = await db.set(versioned(id), { email: `${id}`, team: 1, visits: 1 });
+        const version = await updateAhead(db, id);
         assert((await covers())! >= version, `the lookup misses the update of row ${id}`);
       }
     },
@@ -194,6 +201,32 @@ export const lookupScripts = {
       await db.getMany([versioned(0), 'absent']);
       await db.page(team, { limit: 1 });
       assert.deepEqual(requests, [Tag.read, Tag.range]);
+    },
+  },
+
+  'a page has the updates that commit below its timestamp while it waits': {
+    shape: threeGroups,
+    async run({ db, cluster, sleep }) {
+      const router = routerOf(db);
+      await fill(db, 4);
+      await db.count(team);
+      for (const id of [1, 2, 3]) {
+        await sleep(1_000);
+        await updateAhead(db, id);
+        const ahead = router.groupOf(router.partitionOf(encodeKey(versioned(id))));
+        const cut = cluster.world.network.partition(
+          ahead,
+          cluster.ids.filter((id) => !ahead.includes(id)),
+        );
+        const list = db.list(team, { limit: 1 });
+        const rows = list.toArray();
+        await sleep(20);
+        const writing = db.transaction((tx) => visit(tx, versioned(0)));
+        await sleep(20);
+        cut.heal();
+        await writing;
+        assert.deepEqual(await rows, await db.list(team, { limit: 1, at: list.at }).toArray());
+      }
     },
   },
 

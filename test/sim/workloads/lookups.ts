@@ -15,7 +15,7 @@ import { ended } from './attempt.ts';
 import type { Access } from './observed-attempt.ts';
 import { findingsOf, type Findings, type MakeWorkload, type Workload } from './workload.ts';
 
-const [residents, guests, emails, teams] = [6, 2, 10, 2];
+const [residents, guests, emails, teams] = [3, 1, 5, 2];
 const ids = Array.from({ length: residents + guests }, (_, id) => id);
 const staleMs = 300;
 
@@ -42,6 +42,10 @@ const kinds = [
   'updatePair',
   'invite',
 ] as const;
+
+/** The first client mostly reads, so that it often meets the recent writes of the others. */
+const reads = ['getMany', 'first', 'list'] as const;
+const writes = ['update', 'updatePair', 'updatePair'] as const;
 
 const spaceFor = (isVersioned: boolean) =>
   space<Member, 'email' | 'team'>('member', {
@@ -72,7 +76,10 @@ class Lookups implements Workload {
     await db.setMany(ids.slice(0, residents).map((id) => [this.#key(id), { id, email: id, team: id % teams, by: 0 }]));
   }
 
-  async act(client: Client, kind = client.random.pick(kinds)): Promise<void> {
+  async act(
+    client: Client,
+    kind = client.random.pick(client.name === 'c1' ? [...kinds, ...reads, ...reads] : [...kinds, ...writes]),
+  ): Promise<void> {
     const { options, done } = client.terms();
     const [id, begunMs, isLocal] = [this.#recorder.begin(client.process), this.#chronicle.nowMs, kind === 'localList'];
     let read: Sighting | undefined;

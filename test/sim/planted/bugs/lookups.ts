@@ -27,12 +27,12 @@ export const lookupBugs: readonly PlantedBug[] = [
     '$reads.get($keys, $deadline, $found, $fallBack)',
     'localEntries($keys, options) ? $found(localEntries($keys, options)!) : $fallBack()',
   ]),
-  seeded('lookup-rows-of-other-time', 'The rows of a page are not read again when its timestamp rises.', [
+  scripted('lookup-rows-of-other-time', 'The rows of a page are not read again when its timestamp rises.', [
     page,
     'this.$rows?.page.upTo === this.$at',
     'true',
   ]),
-  seeded('lookup-entries-of-other-time', 'The entries of a page are not read again when its timestamp rises.', [
+  scripted('lookup-entries-of-other-time', 'The entries of a page are not read again when its timestamp rises.', [
     page,
     'this.$entries.upTo < this.$at',
     'false',
