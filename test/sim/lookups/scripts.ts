@@ -208,9 +208,11 @@ export const lookupScripts = {
     shape: threeGroups,
     async run({ db, cluster, sleep }) {
       const router = routerOf(db);
-      await fill(db, 4);
+      await fill(db, 20);
       await db.count(team);
-      for (const id of [1, 2, 3]) {
+      const nodeOf = (id: number): unknown => router.groupOf(router.partitionOf(encodeKey(versioned(id))))[0];
+      const rowOnEachNode = new Map(Array.from({ length: 19 }, (_, i) => [nodeOf(i + 1), i + 1]));
+      for (const id of rowOnEachNode.values()) {
         await sleep(1_000);
         await updateAhead(db, id);
         const ahead = router.groupOf(router.partitionOf(encodeKey(versioned(id))));

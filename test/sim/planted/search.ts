@@ -56,7 +56,10 @@ function nextRun({ bug, tried }: Hunt, search: Search, known: ReadonlyMap<string
   const attempt = [...tried].filter((key) => cached === undefined || key !== keyOf(cached)).length;
   if (attempt >= search.seeds) return null;
   const number = search.from + attempt;
-  if (trial !== undefined) return attempt >= seedsPerScenario ? null : { trial, script, seed: number };
+  if (trial !== undefined) {
+    const runs = Array.from({ length: seedsPerScenario }, (_, i) => ({ trial, script, seed: search.from + i }));
+    return runs.find((run) => !tried.has(keyOf(run))) ?? null;
+  }
   if (scenario !== undefined && search.faults === undefined) {
     const brief = needsHealing ? undefined : true;
     const runs = Array.from({ length: seedsPerScenario }, (_, i) => ({

@@ -37,7 +37,7 @@ export const lookupBugs: readonly PlantedBug[] = [
     'this.$entries.upTo < this.$at',
     'false',
   ]),
-  seeded('lookup-entry-keeps-expiry', 'An update that changes the expiry leaves the entries alone.', [
+  scripted('lookup-entry-keeps-expiry', 'An update that changes the expiry leaves the entries alone.', [
     unchanged,
     '!keepsExpiry($before, $value)',
     'false',
