@@ -209,6 +209,8 @@ export class Damage {
       }
     }
     this.#judge({ astray });
+    // Otherwise a crash before the next checkpoint would make the node read all segments.
+    if (this.#skipped.size > 0 && !syncState.damaged.has(partition)) puts.push(syncState.put());
     if (puts.length > 0) table.write(puts, () => this.#checkGone(partition, finding));
     return rows;
   }

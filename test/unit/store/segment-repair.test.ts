@@ -11,9 +11,10 @@ import { LoadRequests } from '../../../node/backup/load-requests.ts';
 import { slotOf } from '../../../node/store/hash.ts';
 import { dataKeyText, digestKey } from '../../../node/store/rows.ts';
 import type { Store } from '../../../node/store/store.ts';
+import { SyncState } from '../../../node/store/sync-state.ts';
 import type { Versions } from '../../../node/store/versions.ts';
 import { segmentFaults } from '../../../node/testing/segment-check.ts';
-import { closeStore, openStore, partitionOf, toValue, type Opened } from './helpers.ts';
+import { closeStore, openStore, partitionOf, partitions, toValue, type Opened } from './helpers.ts';
 import { MemoryDisk, MemoryRuntime } from './memory-runtime.ts';
 
 const size = 1_500;
@@ -115,6 +116,20 @@ describe('damage in a divided leaf', () => {
     expect(segmentFaults(new MemoryRuntime(runtime.store).disk.openTable(), 4_096)).toEqual([]);
     const again = open(runtime.crash(0)).store;
     expect(again.tree.leaves(partition)).toEqual(again.rebuildLeaves(partition));
+  });
+
+  it('is not sought again after a crash that follows the repair', () => {
+    const { store, runtime } = filled();
+    runtime.store.table.set(placeOf(700), Buffer.from('rotten'));
+    store.entry(keyOf(700));
+    while (store.syncState.damaged.size > 0) {
+      store.flush();
+      runtime.settle();
+    }
+    runtime.settle();
+    expect(store.stats.checkpoints).toBe(0);
+    const syncState = new SyncState(new MemoryRuntime(runtime.crash(0)).disk.openTable(), partitions, () => 0);
+    expect([syncState.isInSync(partition), syncState.damaged.size]).toEqual([false, 0]);
   });
 
   it('is located by the scrub if a row has vanished', () => {
