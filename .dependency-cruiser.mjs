@@ -132,7 +132,7 @@ room('anti-entropy', '^node/anti-entropy/', ...logic);
 room('admin', '^node/admin/', ...logic, 'anti-entropy');
 
 // The stages of a commit. Each may import the earlier ones.
-room('commit', '^node/commit/(?!(core|flow-parts)[.]ts$)[^/]+$', ...logic);
+room('commit', '^node/commit/(?!core[.]ts$)[^/]+$', ...logic);
 room('protocols', '^node/commit/protocols/', ...logic, 'commit');
 const replica = [...logic, 'commit', 'protocols', 'replica'];
 room('replica', '^node/commit/replica/', ...replica.slice(0, -1));
@@ -141,7 +141,7 @@ room('recovery', '^node/commit/recovery/', ...replica);
 room('reads', '^node/commit/reads/', ...replica, 'recovery');
 room('coordinator', '^node/commit/coordinator/', ...replica, 'recovery', 'reads');
 // The commit core drives these stages.
-room('commit/core', '^node/commit/(core|flow-parts)[.]ts$', ...replica, 'recovery', 'coordinator');
+room('commit/core', '^node/commit/core[.]ts$', ...replica, 'recovery', 'coordinator');
 const coordinator = [...replica, 'recovery', 'reads', 'coordinator', 'commit/core'];
 // These components inspect all stages of a commit.
 room('reserved', '^node/reserved/', ...coordinator);

@@ -3,15 +3,12 @@
  * retry ten times a second, and the load would grow with the length of an outage. A retry beyond the budget is delayed,
  * not given up.
  */
+import { knobs } from '../wire/knobs.ts';
 import type { Environment, Timer } from '../wire/environment.ts';
 import { Fifo } from '../wire/transport/deadline-queue.ts';
 import type { CallTimers } from './call-timers.ts';
 import { backoffMs } from './retry.ts';
 
-/** A change of view or coordinator takes this many, which must not wait behind calls that keep failing. */
-const freeRetries = 2;
-const tokensMax = 1_000;
-const tokensPerMs = 0.2;
 const refillIntervalMs = 10;
 
 interface Retry {
@@ -23,7 +20,7 @@ export class RetryBudget {
   readonly #environment: Environment;
   readonly #timers: Pick<CallTimers, 'later'>;
   readonly #due = new Fifo<Retry>();
-  #tokens = tokensMax;
+  #tokens = knobs.retries.tokensMax;
   #filledAtMs: number;
   #isRefillDue = false;
 
@@ -40,7 +37,7 @@ export class RetryBudget {
 
   /** Runs the action after a backoff, as soon as the budget allows. */
   later(failuresInRow: number, action: () => void, delayMs = backoffMs(this.#environment, failuresInRow)): Timer {
-    if (failuresInRow <= freeRetries) return this.#timers.later(delayMs, action);
+    if (failuresInRow <= knobs.retries.free) return this.#timers.later(delayMs, action);
     const retry = { isWaiting: true, action };
     const timer = this.#timers.later(delayMs, () => {
       this.#due.push(retry);
@@ -56,7 +53,10 @@ export class RetryBudget {
 
   #serve(): void {
     const nowMs = this.#environment.clock.monotonicMs();
-    this.#tokens = Math.min(tokensMax, this.#tokens + tokensPerMs * (nowMs - this.#filledAtMs));
+    this.#tokens = Math.min(
+      knobs.retries.tokensMax,
+      this.#tokens + knobs.retries.tokensPerMs * (nowMs - this.#filledAtMs),
+    );
     this.#filledAtMs = nowMs;
     for (let retry = this.#due.first; retry !== undefined && this.#tokens >= 1; retry = this.#due.first) {
       this.#tokens--;

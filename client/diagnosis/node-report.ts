@@ -21,7 +21,7 @@ export interface NodeReport extends NodeStatus {
   readonly slow?: readonly SlowPart[];
   /** The connected peers from which this node gets no timely, durable votes. */
   readonly untimely?: readonly string[];
-  /** The recent share of time in which its process did not run, if that keeps calls away. */
+  /** The recent share of time in which its process did not run, if that has lasted for some seconds. */
   readonly stalledShare?: number;
   readonly clients?: number;
   readonly clientsMax?: number;
@@ -30,7 +30,11 @@ export interface NodeReport extends NodeStatus {
   readonly schemas?: {
     readonly migrations: readonly { space: string; version: number; phase: string; rows: number }[];
   };
-  readonly peers?: readonly { readonly id: string; readonly up: boolean }[];
+  readonly peers?: readonly {
+    readonly id: string;
+    readonly up: boolean;
+    readonly verdict?: { readonly state: string; readonly reason: string | null };
+  }[];
   readonly transactions?: {
     readonly inFlight: number;
     readonly inDoubt: number;

@@ -211,7 +211,8 @@ const notices: readonly Notice[] = [
         `stalls: its process does not run for at least ${Math.round(100 * stalledShare)}% of the time`,
     ),
     title: 'A node stalls',
-    meaning: 'Calls avoid it. Look for a processor quota, swapping or other programs on its machine.',
+    meaning:
+      'Calls avoid it if another node is better. Look for a processor quota, swapping or other programs on its machine.',
     manual: 'regions.md#stalling-and-weak-nodes',
   },
   {

@@ -116,9 +116,11 @@ export class Absences {
   /** Call several times a second. */
   look(): void {
     const { topology, peers, health } = this.#options;
+    let reached = 0;
+    for (const id of topology.serving) if (peers.isUp(id)) reached++;
     // One broken link to a member that the others reach is no outage of the network.
-    const hasBrokenLink = topology.serving.some((id) => !peers.isUp(id) && health.isHealthy(id));
-    const reached = topology.serving.filter((id) => peers.isUp(id)).length + Number(hasBrokenLink);
+    if (reached < topology.serving.length && topology.serving.some((id) => !peers.isUp(id) && health.isHealthy(id)))
+      reached++;
     this.#isCutOff = 2 * reached <= topology.serving.length;
     this.#symptoms.keepOnly(topology.serving);
     for (const member of topology.full?.members ?? [])

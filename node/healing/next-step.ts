@@ -122,7 +122,7 @@ class Planner {
     for (const member of this.#view.members) {
       if (!isReplaceable(member) || !this.#isAgreed('lost', member.id)) continue;
       const more = [...changed, this.#evacuated(member)];
-      const outage = this.#outageOf('region', member) ?? this.#outageOf('zone', member);
+      const outage = this.#outageOf('region', member, returns) ?? this.#outageOf('zone', member, returns);
       const lack = this.#situation.lackOfMajority(this.#situation.partitionsOf(member.id));
       const tried = lack ?? outage ?? this.#ifRelieved(member.id, this.#viewWith(more));
       this.#obstacles.delete(member.id);
@@ -189,16 +189,29 @@ class Planner {
     return { ...without(member, 'out'), healed: { since: this.#wallMs, evacuations: member.healed?.evacuations ?? 0 } };
   }
 
-  /** Machines that vanish together usually come back together, and copying all their data would overload the remaining members. */
-  #outageOf(kind: DomainKind, lost: FullMember): string | null {
+  /** Machines that fail together usually recover together, and copying all their data would overload the remaining members. */
+  #outageOf(kind: DomainKind, lost: FullMember, returns: readonly FullMember[]): string | null {
     const name = domainOf(kind, lost);
     if (name === null || this.#isAgreed('longLost', lost.id)) return null;
-    const within = this.#view.members.filter((member) => domainOf(kind, member) === name && isReplaceable(member));
-    const ids = within.map(({ id }) => id);
+    const { fitness } = this.#situation;
+    const all = this.#view.members.filter((member) => domainOf(kind, member) === name);
+    const ids = all.filter(isReplaceable).map(({ id }) => id);
+    if (ids.some((id) => this.#isPresent(id) && fitness.faultOf(id) === null)) return null;
+    // Slow links can take the members out one after another, and each looks healthy once it has no load.
+    const countsEvacuated = this.#mayHaveSlowLinks(lost.id) && !returns.some((each) => domainOf(kind, each) === name);
+    const within = all.filter((each) => isReplaceable(each) || (countsEvacuated && this.#mayHaveSlowLinks(each.id)));
     const machines = new Set(within.map(machineOf));
-    const isOutage = machines.size > 1 && !ids.some((id) => this.#isPresent(id));
-    if (!isOutage) return null;
-    return `all members of ${kind} ${name} are absent (${ids.join(', ')}), and healing.replaceZoneAfterMs has not passed`;
+    const state = ids.every((id) => fitness.faultOf(id) === 'unreachable') ? 'absent' : 'absent or unhealthy';
+    const text = `all members of ${kind} ${name} are ${state} (${ids.join(', ')})`;
+    return machines.size > 1 ? `${text}, and healing.replaceZoneAfterMs has not passed` : null;
+  }
+
+  /** Whether the member runs, and its disk is sound. A slow link loses its session now and then. */
+  #mayHaveSlowLinks(id: string): boolean {
+    const { fitness, mayCompromise: areLinksReported } = this.#situation;
+    const fault = fitness.faultOf(id);
+    if (fault !== 'unreachable') return fault !== 'slow-disk' && fault !== 'failed-disk';
+    return areLinksReported && this.#voters.some((voter) => this.#isPresent(voter) && !fitness.isLinkBroken(voter, id));
   }
 
   /** The next view with these members changed, or why there is none. */

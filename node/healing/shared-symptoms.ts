@@ -33,7 +33,8 @@ export class SharedSymptoms {
 
   /** The member has now had this fault for so long. */
   add(id: string, fault: HealthFault, lengthMs: number): void {
-    const [symptom, seconds] = [symptomOf[fault], Math.floor(lengthMs / 1_000)];
+    const symptom = symptomOf[fault];
+    const seconds = Math.floor(lengthMs / 1_000);
     if (symptom === null || seconds === 0) return;
     const episodes = this.#recent(id, symptom).filter((episode) => episode.seconds > seconds);
     episodes.push({ seconds, untilMs: this.#nowMs() + this.#memoryMs });

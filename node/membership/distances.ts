@@ -1,43 +1,41 @@
 /** This node's distances from the others: for its own choice of replicas, and as a report to clients and nodes. */
+import { knobs } from '../../client/wire/knobs.ts';
+import { isOutage, type UnhealthyMember } from '../../client/wire/messages/health.ts';
 import type { Delay } from '../../client/wire/transport/delay-estimate.ts';
-import { noDelays, noStrain, type DelayReport } from '../../client/wire/transport/delay-report.ts';
+import { noDelays, type DelayReport, type Strain } from '../../client/wire/transport/delay-report.ts';
 import { Routes, slowFlushMs, type Measured } from '../../client/wire/transport/routes.ts';
 import type { Distances } from './outbox.ts';
+import type { PeerRecords } from './peer-records.ts';
 
-/** The report ignores smaller changes, because each new report goes to all sessions. */
-const change = { ms: 0.5, share: 0.05 } as const;
 const unreported: Delay = [-1, -1];
-
-type Sessions = ReadonlyMap<string, Measured & { readonly queueMs: number }>;
 
 export class MeasuredDistances implements Distances, Measured {
   readonly distance: Delay = [0, 0];
   delays: DelayReport = noDelays;
-  strain = noStrain;
   /** How late a busy process may read the answer to a heartbeat that it sent on time. */
   busyLagMs = 0;
-  #isHealthy = true;
+  #sickness: UnhealthyMember | undefined;
+  #busyShare = 0;
+  #stalledShare = 0;
   #isAside = false;
   measurements = 0;
   readonly #self: string;
-  readonly #sessions: Sessions;
-  readonly #usualMsTo: (node: string) => number;
-  readonly #others = new Routes((node) => this.#sessions.get(node) ?? null);
-  readonly #all = new Routes((node) => (node === this.#self ? this : (this.#sessions.get(node) ?? null)));
+  readonly #records: PeerRecords;
+  readonly #others = new Routes((node) => this.#records.of(node).session);
+  readonly #all = new Routes((node) => (node === this.#self ? this : this.#records.of(node).session));
 
-  constructor(self: string, sessions: Sessions, usualMsTo: (node: string) => number) {
-    this.#usualMsTo = usualMsTo;
+  constructor(self: string, records: PeerRecords) {
     this.#self = self;
-    this.#sessions = sessions;
+    this.#records = records;
   }
 
   msTo(node: string): number {
-    return node === this.#self ? 0 : (this.#sessions.get(node)?.distance[0] ?? Number.POSITIVE_INFINITY);
+    return node === this.#self ? 0 : (this.#records.of(node).session?.distance[0] ?? Number.POSITIVE_INFINITY);
   }
 
   extraFlushMs(node: string): number {
     return slowFlushMs(
-      (this.#sessions.get(node)?.delays.get(node)?.[0] ?? 0) - (this.delays.get(this.#self)?.[1] ?? 0),
+      (this.#records.of(node).session?.delays.get(node)?.[0] ?? 0) - (this.delays.get(this.#self)?.[1] ?? 0),
     );
   }
 
@@ -51,25 +49,37 @@ export class MeasuredDistances implements Distances, Measured {
 
   update(flush: Delay): void {
     this.#report(this.#self, flush);
-    for (const [node, { distance }] of this.#sessions) this.#report(node, distance);
+    this.#records.forEach(({ session }, node) => session !== null && this.#report(node, session.distance));
   }
 
   /** For routing, a node that steps aside counts as unhealthy. */
   get isUnhealthy(): boolean {
-    return !this.#isHealthy || this.#isAside;
+    return this.#sickness !== undefined || this.#isAside;
+  }
+
+  get strain(): Strain {
+    const { share = 1, fault = null } = this.#sickness ?? {};
+    const uselessShare = isOutage(fault) ? 1 : Math.max(this.#stalledShare, 1 - share);
+    return { busyPercent: Math.round(100 * this.#busyShare), uselessPercent: Math.round(100 * uselessShare) };
   }
 
   queueingMs(node: string): number {
-    return Math.max(0, (this.#sessions.get(node)?.queueMs ?? 0) - this.#usualMsTo(node));
+    const { session, usualRoundTripMs } = this.#records.of(node);
+    return Math.max(0, (session?.queueMs ?? 0) - usualRoundTripMs);
   }
 
   isAvoided(node: string): boolean {
-    return this.#sessions.get(node)?.isUnhealthy === true;
+    return this.#records.of(node).verdict.state !== 'prompt';
   }
 
-  reportHealth(isHealthy: boolean): void {
-    if (this.#isHealthy !== isHealthy) this.measurements++;
-    this.#isHealthy = isHealthy;
+  reportHealth(sickness: UnhealthyMember | undefined): void {
+    if (this.#sickness !== sickness) this.measurements++;
+    this.#sickness = sickness;
+  }
+
+  reportProcess(busyShare: number, stalledShare: number): void {
+    this.#busyShare = busyShare;
+    this.#stalledShare = stalledShare;
   }
 
   reportAside(isAside: boolean): void {
@@ -77,12 +87,12 @@ export class MeasuredDistances implements Distances, Measured {
     this.#isAside = isAside;
   }
 
-  #report(node: string, [measuredLowMs, measuredHighMs]: Delay): void {
-    const [lowMs, highMs] = this.delays.get(node) ?? unreported;
+  #report(node: string, measured: Delay): void {
+    const reported = this.delays.get(node) ?? unreported;
     // Calls must not leave because of a delay that they cause.
-    const delay: Delay = [Math.max(0, Math.min(lowMs, measuredLowMs), measuredLowMs - this.busyLagMs), measuredHighMs];
-    if (!Number.isFinite(delay[1]) || !(differs(delay[0], lowMs) || differs(delay[1], highMs))) return;
-    this.delays = new Map(this.delays).set(node, delay);
+    const lowMs = Math.max(0, Math.min(reported[0], measured[0]), measured[0] - this.busyLagMs);
+    if (!Number.isFinite(measured[1]) || !(differs(lowMs, reported[0]) || differs(measured[1], reported[1]))) return;
+    this.delays = new Map(this.delays).set(node, [lowMs, measured[1]]);
     this.measurements++;
   }
 
@@ -92,5 +102,5 @@ export class MeasuredDistances implements Distances, Measured {
 }
 
 function differs(ms: number, reportedMs: number): boolean {
-  return Math.abs(ms - reportedMs) > Math.max(change.ms, change.share * reportedMs);
+  return Math.abs(ms - reportedMs) > Math.max(knobs.delays.changeMs, knobs.votes.gainShare * reportedMs);
 }

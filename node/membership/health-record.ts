@@ -1,15 +1,11 @@
 /** The recent share of time in which one member could give this node timely, durable votes. */
+import { knobs } from '../../client/wire/knobs.ts';
 import { isOutage, type HealthFault } from '../../client/wire/messages/health.ts';
-
-/** The time constant of the moving average. */
-const memoryMs = 4_000;
-/** The gap between the two keeps calls from going back and forth. */
-const shares = { unhealthyBelow: 0.5, healthyAbove: 0.8 } as const;
-/** A member that has restarted is as good as new, unless it keeps doing so. */
-const outages = { forgivenMax: 2, forgottenAfterMs: 30_000 } as const;
 
 export class HealthRecord {
   share = 1;
+  /** Time that is not judged yet, because it was spent waiting for an answer that may still come in time. */
+  openMs = 0;
   #isLow = false;
   #current: HealthFault | null = null;
   #lastFault: HealthFault = 'late';
@@ -25,12 +21,12 @@ export class HealthRecord {
 
   /** The member has spent so long with this fault, or with none. */
   add(ms: number, fault: HealthFault | null): void {
-    if (isOutage(this.#current) && !isOutage(fault) && ++this.#outages <= outages.forgivenMax) this.share = 1;
+    if (isOutage(this.#current) && !isOutage(fault) && ++this.#outages <= knobs.health.outagesForgiven) this.share = 1;
     this.#sinceOutageMs = isOutage(fault) ? 0 : this.#sinceOutageMs + ms;
-    if (this.#sinceOutageMs > outages.forgottenAfterMs) this.#outages = 0;
+    if (this.#sinceOutageMs > knobs.health.outagesForgottenAfterMs) this.#outages = 0;
     this.#current = fault;
     this.#lastFault = fault ?? this.#lastFault;
-    this.share += (Number(fault === null) - this.share) * (1 - Math.exp(-ms / memoryMs));
-    this.#isLow = this.share < (this.#isLow ? shares.healthyAbove : shares.unhealthyBelow);
+    this.share += (Number(fault === null) - this.share) * (1 - Math.exp(-ms / knobs.health.memoryMs));
+    this.#isLow = this.share < (this.#isLow ? knobs.health.healthyAbove : knobs.health.unhealthyBelow);
   }
 }

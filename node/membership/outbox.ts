@@ -5,6 +5,7 @@
  * the present piece of work is done. Every entrance from outside (a frame, a timer, a finished write) runs inside
  * `during`, at whose end the messages to oneself are handled, one after another.
  */
+import { knobs } from '../../client/wire/knobs.ts';
 import type { Message } from '../../client/wire/messages/messages.ts';
 
 export interface Outbox {
@@ -23,7 +24,7 @@ export interface Distances {
   extraFlushMs(node: string): number;
   /** How much longer than usual a round trip takes now. */
   queueingMs(node: string): number;
-  /** Whether another node is unhealthy or has stepped aside. */
+  /** Whether the verdict on another node is not `prompt` (verdict.ts). */
   isAvoided(node: string): boolean;
   /** The members of a group, the nearest first. Equally near ones are in the order of `preferred`. */
   nearestFirst(members: readonly string[], preferred: readonly string[]): readonly string[];
@@ -31,13 +32,12 @@ export interface Distances {
   leadersOf(coordinators: readonly string[]): readonly string[];
 }
 
-/** Under load every read would be hedged, which would double the load or flood a replica that is slow already. */
-const hedge = { queueFactor: 4, toAvoidedMs: 250 } as const;
-
 /** Whether a read that has waited this long for a majority should ask the member too. */
 export function isWorthHedging({ distances }: Outbox, member: string, waitedMs: number): boolean {
   if (distances === undefined) return true;
-  return waitedMs >= hedge.queueFactor * distances.queueingMs(member) + (distances.isAvoided(member) ? hedge.toAvoidedMs : 0);
+  // Hedging the reads that merely queue would double the load.
+  const extraMs = distances.isAvoided(member) ? knobs.routes.hedgeToAvoidedMs : 0;
+  return waitedMs >= knobs.timeouts.factor * distances.queueingMs(member) + extraMs;
 }
 
 export class Loopback {

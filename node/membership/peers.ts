@@ -10,6 +10,8 @@ import type { Runtime } from '../runtime/runtime.ts';
 import { Contacts } from './contacts.ts';
 import { Dialer } from './dialer.ts';
 import type { Outbox, Loopback } from './outbox.ts';
+import { PeerRecords } from './peer-records.ts';
+import type { Verdict } from './verdict.ts';
 import { SlowParts } from './slow-parts.ts';
 import { MeasuredDistances } from './distances.ts';
 import type { NodeIdentity } from './identity.ts';
@@ -47,11 +49,13 @@ export interface PeerStatus {
   /** Not if it is about to stop: whoever restarts nodes is to leave the others alone meanwhile. */
   readonly up: boolean;
   readonly roundTripMs: number;
+  readonly verdict: Verdict;
 }
 
 export class Peers implements Outbox, LevelListener {
   readonly contacts: Contacts;
-  readonly slowParts = new SlowParts();
+  readonly records = new PeerRecords();
+  readonly slowParts = new SlowParts(this.records);
   readonly distances: MeasuredDistances;
   readonly #options: PeersOptions;
   readonly #sessions = new Map<string, Session>();
@@ -77,7 +81,7 @@ export class Peers implements Outbox, LevelListener {
   constructor(options: PeersOptions) {
     this.#options = options;
     this.contacts = new Contacts({ ...options, nowMs: () => options.runtime.clock.monotonicMs() });
-    this.distances = new MeasuredDistances(options.topology.self, this.#sessions, (node) => this.slowParts.usualMsTo(node));
+    this.distances = new MeasuredDistances(options.topology.self, this.records);
     this.#introductions = new Handshakes(options, (node) => this.isUp(node));
     const { runtime, topology, configured = [], heartbeatIntervalMs, loopback } = options;
     this.#dialer = new Dialer({
@@ -114,7 +118,7 @@ export class Peers implements Outbox, LevelListener {
   tick(): void {
     const flush = this.#options.flush?.bounds ?? [0, 0];
     this.distances.update(flush);
-    this.slowParts.update(this.#sessions, flush[0], this.#options.runtime.clock.monotonicMs());
+    this.slowParts.update(flush[0], this.#options.runtime.clock.monotonicMs());
     this.#dialer.look();
   }
 
@@ -127,6 +131,7 @@ export class Peers implements Outbox, LevelListener {
       session.close('it is no longer a member');
       this.#lost(node, { code: null, message: 'it is no longer a member' });
     }
+    for (const node of this.records.keys()) if (!this.#options.topology.active.includes(node)) this.records.delete(node);
     this.#dialer.look();
   }
 
@@ -209,7 +214,7 @@ export class Peers implements Outbox, LevelListener {
   /** For the report of what limits an overloaded node. */
   get delays(): { id: string; extraRoundTripMs: number; lagMs: number; flushMs: number }[] {
     return [...this.#sessions].map(([id, { roundTripMs, peerLagMs, delays }]) => ({
-      id, extraRoundTripMs: roundTripMs - this.slowParts.usualMsTo(id), lagMs: peerLagMs, flushMs: delays.get(id)?.[1] ?? 0,
+      id, extraRoundTripMs: roundTripMs - this.records.of(id).usualRoundTripMs, lagMs: peerLagMs, flushMs: delays.get(id)?.[1] ?? 0,
     }));
   }
 
@@ -233,7 +238,9 @@ export class Peers implements Outbox, LevelListener {
   get status(): PeerStatus[] {
     return this.#options.topology.active
       .filter((id) => id !== this.#options.topology.self)
-      .map((id) => ({ id, up: this.isStaying(id), roundTripMs: this.#sessions.get(id)?.roundTripMs ?? 0 }));
+      .map((id) => ({
+        id, up: this.isStaying(id), roundTripMs: this.#sessions.get(id)?.roundTripMs ?? 0, verdict: this.records.of(id).verdict,
+      }));
   }
 
   /** Judges who dials us. */
@@ -258,6 +265,7 @@ export class Peers implements Outbox, LevelListener {
       this.#lost(nodeId, { code: null, message: 'replaced by a newer session' });
     }
     this.#sessions.set(nodeId, session);
+    this.records.of(nodeId).setSession(session);
     this.#toldFaults.delete(nodeId);
     this.contacts.met(nodeId);
     this.#options.runtime.log.info({ peer: nodeId, incarnation }, 'peer up');
@@ -329,6 +337,7 @@ export class Peers implements Outbox, LevelListener {
 
   #lost(node: string, end: SessionEnd): void {
     if (!this.#sessions.delete(node)) return;
+    this.records.of(node).setSession(null);
     for (const nodes of [this.#leaving, this.#farewellsOwed, this.#farewellsAwaited]) nodes.delete(node);
     this.counters.peersLost++;
     this.#options.runtime.log.warn({ peer: node, code: end.code, why: end.message }, 'peer down');

@@ -1,5 +1,6 @@
 /** Measures how long a flush of the journal takes, so that commits can avoid a slow disk. */
-import { DelayEstimate, lagOf, type Delay } from '../../client/wire/transport/delay-estimate.ts';
+import { DelayEstimate, type Delay } from '../../client/wire/transport/delay-estimate.ts';
+import type { OwnPauses } from '../own-pauses.ts';
 
 /** The quickest flush of each such period is a sample. */
 const periodMs = 140;
@@ -10,11 +11,12 @@ const idleProbeMs = 1_000;
 const confirmationsMax = 8;
 
 export class FlushDelay {
+  /** Set once the node runs. */
+  pauses: Pick<OwnPauses, 'lateMs'> | undefined;
   readonly #estimate = new DelayEstimate(periodMs);
   #quickestMs = Number.POSITIVE_INFINITY;
   #sampledAtMs = 0;
   #tickedAtMs = Number.NEGATIVE_INFINITY;
-  #shortestTickMs = Number.POSITIVE_INFINITY;
   #unusualMs = Number.POSITIVE_INFINITY;
   #confirmations = 0;
 
@@ -36,13 +38,11 @@ export class FlushDelay {
 
   /** `pendingMs` is the age of the flush in progress, or 0. */
   tick(nowMs: number, pendingMs: number): void {
-    const tickMs = nowMs - this.#tickedAtMs;
     this.#tickedAtMs = nowMs;
-    this.#shortestTickMs = Math.min(this.#shortestTickMs, tickMs);
     const ms = pendingMs > Math.max(hangsAfterMs, this.#estimate.lowMs) ? pendingMs : this.#quickestMs;
-    if (nowMs - this.#sampledAtMs < periodMs || !Number.isFinite(ms + tickMs)) return;
+    if (nowMs - this.#sampledAtMs < periodMs || !Number.isFinite(ms)) return;
     // An overloaded node is late to see that a flush has ended, and as late with its ticks.
-    this.#estimate.add(ms, nowMs, lagOf(tickMs - this.#shortestTickMs));
+    this.#estimate.add(ms, nowMs, this.pauses?.lateMs);
     this.#quickestMs = Number.POSITIVE_INFINITY;
     this.#sampledAtMs = nowMs;
     this.#confirmations = ms > this.#unusualMs ? (this.#confirmations + 1) % confirmationsMax : 0;

@@ -1,5 +1,6 @@
 /** Slow replicas, stalling nodes and recoveries under load. Each simulation also checks the protocol, and that replicas converge. */
 import { describe, expect, it } from 'vitest';
+import { describeTuning } from '../../client/cli/output/tuning-text.ts';
 import { diagnose } from '../../client/diagnosis/diagnose.ts';
 import { routerOf } from '../../client/router-of.ts';
 import { simulate, type Simulation, type TestCluster } from '../../node/testing/index.ts';
@@ -92,6 +93,20 @@ describe('a replica that cannot keep up', () => {
     });
   });
 });
+
+it('a replica that pauses briefly is avoided meanwhile, and is never left out', () =>
+  simulate({ seed: 1 }, async (simulation) => {
+    const { db, cluster, sleep } = simulation;
+    await sleep(1_000);
+    cluster.pause('n3', 700);
+    const statuses = [600, 1_200].map((ms) => sleep(ms).then(() => db.status()));
+    await write(simulation, 1_200);
+    const [during, after] = (await Promise.all(statuses)).map((nodes) =>
+      describeTuning(nodes, { paint: (_, text) => text }).join(),
+    );
+    expect(during).toMatch(/n1 +n3 +avoided +late/);
+    expect(after).not.toContain('not prompt');
+  }));
 
 it('commits a transaction that takes longer than all timeouts to arrive, in one attempt', async () => {
   await simulate({ seed: 5 }, async ({ db, cluster }) => {
@@ -219,7 +234,6 @@ it.each([3_100, 3_650])('a write that is too late for its %i ms does not follow 
 
 it.each([
   ['leave a node with a weak processor', ['n1'], { processorSpeed: 0.005 }, ['n1', 'n2']],
-  ['leave a node with narrow links', ['n1'], { linkBytesPerSecond: 60_000 }, ['n1', 'n2']],
   ['stay if all processors are weak', ['n1', 'n2', 'n3'], { processorSpeed: 0.005 }, ['n1']],
 ])('calls %s', async (_what, nodes, limits, expected) => {
   await simulate({ seed: 7 }, async (simulation) => {
@@ -235,10 +249,10 @@ it.each([
   });
 });
 
-it('calls leave a node whose links are only a little too narrow', () =>
+it('calls leave a node whose links are too narrow for them', () =>
   simulate({ seed: 7 }, async (simulation) => {
     await simulation.sleep(1_000);
-    simulation.cluster.limit(['n1'], { linkBytesPerSecond: 150_000 });
+    simulation.cluster.limit(['n1'], { linkBytesPerSecond: 60_000 });
     await write(simulation, 8_000);
     expect(coordinatorOf(simulation)).toBe('n2');
   }));

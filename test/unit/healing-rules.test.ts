@@ -164,3 +164,25 @@ it('a removal settles without members that are out only if a majority has resync
   };
   expect([isSettledWithout(['n1']), isSettledWithout(['n1', 'n2'])]).toEqual([true, false]);
 });
+
+describe.each(['zone', 'region'])('a %s of n5 and n6', (kind) => {
+  const plain = cluster(6, 3, 16);
+  const home = { ...plain, members: plain.members.map((member, i) => ({ ...member, [kind]: 'aabbcc'[i] })) };
+  const next = (view, lost, faults, more = {}) => {
+    const { states } = situationOf(view, [], () => ({ lost: [lost], ...more }));
+    const fitness = { faultOf: (id) => faults[id] ?? null, isLinkBroken: (_by, id) => faults[id] === 'unreachable' };
+    return nextStep(new Situation(view, states, fitness), 0).next;
+  };
+
+  it('waits for replaceZoneAfterMs while both are slow', () => {
+    expect(next(home, 'n5', { n5: 'lagging', n6: 'late' })).toBeNull();
+    expect(next(home, 'n5', { n5: 'lagging', n6: 'late' }, { longLost: ['n5'] })).not.toBeNull();
+  });
+
+  it('is not given up if they become slow one after another, but is if one is dead', () => {
+    const view = finish(next(home, 'n5', { n5: 'lagging' }), []);
+    expect(next(view, 'n6', { n6: 'lagging' })).toBeNull();
+    expect(next(view, 'n6', { n6: 'unreachable' })).not.toBeNull();
+    expect(next(view, 'n6', { n5: 'unreachable', n6: 'late' })).not.toBeNull();
+  });
+});

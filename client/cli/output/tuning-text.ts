@@ -1,4 +1,5 @@
 /** Describes the values that nodes adapt by themselves, for `dtp status --tuning` and the dashboard. */
+import type { NodeReport } from '../../diagnosis/node-report.ts';
 import type { NodeStatus } from '../../index.ts';
 import type { TunedValue } from '../../wire/messages/tuning.ts';
 import { size, table, wrap, type Look } from './terminal.ts';
@@ -85,6 +86,14 @@ export function tuningRows(nodes: readonly NodeStatus[]): TuningRow[] {
   });
 }
 
+function describeVerdicts(nodes: readonly NodeReport[], look: Look): string[] {
+  const rows = nodes.flatMap(({ id: node, peers = [] }) =>
+    peers.flatMap(({ id, verdict }) => (verdict?.reason ? [[node, id, verdict.state, verdict.reason]] : [])),
+  );
+  if (rows.length === 0) return [];
+  return [look.paint('bold', 'Peers that are not prompt'), ...table(['node', 'peer', 'verdict', 'reason'], rows, look)];
+}
+
 export function describeTuning(nodes: readonly NodeStatus[], look: Look): string[] {
   const sections = tuningRows(nodes).map(({ title, meaning, learnedFrom, nodes: values }) => [
     look.paint('bold', title),
@@ -101,5 +110,7 @@ export function describeTuning(nodes: readonly NodeStatus[], look: Look): string
       reachable ? `${id} runs a release before 0.3.0, which reports no tuning` : `${id} does not answer: ${reason}`,
     )
     .map((line) => look.paint('yellow', wrap(line, look.columns)));
-  return [...sections, missing].flatMap((lines) => (lines.length === 0 ? [] : ['', ...lines])).slice(1);
+  return [...sections, describeVerdicts(nodes, look), missing]
+    .flatMap((lines) => (lines.length === 0 ? [] : ['', ...lines]))
+    .slice(1);
 }

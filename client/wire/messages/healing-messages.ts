@@ -31,7 +31,7 @@ export const healingMessages = {
   ),
   /** An operator has asked the sender to restart. */
   restarting: message(221),
-  /** See `Condition` in node/membership/health.ts. A complaint is a member, its share in percent and its fault. */
+  /** See `Condition` in node/membership/peer-records.ts. A complaint is a member, its share in percent and its fault. */
   condition: message(
     248,
     ['ownFault', orNull(fault)],

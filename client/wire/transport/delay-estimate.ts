@@ -5,16 +5,9 @@
  * flee from their own load. But queueing varies about as much as it delays, whereas distance does not. So the estimate
  * is an interval, whose lower end rises only as far as the spread of the samples cannot explain.
  */
+import { knobs } from '../knobs.ts';
 
 export type Delay = readonly [lowMs: number, highMs: number];
-
-/** Eight heartbeats, which leaves time to report a change and react within two seconds. */
-const windowPeriods = 7.7;
-const samplesMin = 3;
-/** Queueing explains a multiple of the spread. The limit lets a slow link be noticed although it is also erratic. */
-const queueing = { factor: 3, msMax: 40 } as const;
-/** A delay that keeps returning is believed to be over only after a hold, which doubles each time (as in RFC 2439). */
-const hold = { firstMs: 2_000, mostMs: 30_000, forgottenAfterMs: 60_000 } as const;
 
 /** Whether the difference is a fault rather than variation. */
 export function isMuchSlower(ms: number, usualMs: number): boolean {
@@ -37,6 +30,7 @@ export class DelayEstimate {
   lowMs = 0;
   /** The delay is at most this. */
   highMs = Number.POSITIVE_INFINITY;
+  bounds: Delay = [this.lowMs, this.highMs];
   readonly #samples: Sample[] = [];
   /** In ascending order. */
   readonly #earlierLows: number[] = [];
@@ -52,23 +46,20 @@ export class DelayEstimate {
     this.#periodMs = periodMs;
   }
 
-  get bounds(): Delay {
-    return [this.lowMs, this.highMs];
-  }
-
   /** `lagMs`: how late the timers of the processes involved have just been, which shows that they are overloaded. */
   add(ms: number, nowMs: number, lagMs = 0): void {
     this.#record({ ms, lagMs, atMs: nowMs });
-    const times = this.#samples.map((sample) => sample.ms);
-    const lags = this.#samples.map((sample) => sample.lagMs);
-    const leastMs = Math.min(...times);
-    const queueingMs = Math.min(queueing.msMax, queueing.factor * (quantile(times, 0.75) - leastMs));
-    const overloadMs = queueing.factor * quantile(lags, 0.85);
+    let leastMs = ms;
+    for (const sample of this.#samples) leastMs = Math.min(leastMs, sample.ms);
+    const spreadMs = quantile(this.#samples, 0.75, (sample) => sample.ms) - leastMs;
+    const queueingMs = Math.min(knobs.delays.queueingMsMax, knobs.delays.queueingFactor * spreadMs);
+    const overloadMs = knobs.delays.queueingFactor * quantile(this.#samples, 0.85, (sample) => sample.lagMs);
     // A few samples may agree by chance: three leave a doubt of 16 ms, and eight hardly any.
-    const doubtMs = 1_000 / 4 ** times.length;
+    const doubtMs = 1_000 / 4 ** this.#samples.length;
     if (!this.#isHeld(ms, nowMs) && ms < this.lowMs) this.#fallBelow(ms);
     this.lowMs = Math.max(this.lowMs, leastMs - Math.max(queueingMs, 2 * this.#jitterMs) - overloadMs - doubtMs);
     this.highMs = Math.max(this.lowMs, leastMs);
+    this.bounds = [this.lowMs, this.highMs];
     if (this.lowMs > 1.05 * (this.#earlierLows.at(-1) ?? 0)) this.#earlierLows.push(this.lowMs);
   }
 
@@ -79,14 +70,17 @@ export class DelayEstimate {
     // Samples that arrive together have waited in the same queue, and count as one.
     if (last !== undefined && sample.atMs - last.atMs < this.#periodMs / 3) last.ms = Math.min(last.ms, sample.ms);
     else samples.push(sample);
-    while (samples.length > samplesMin && sample.atMs - samples[0]!.atMs > windowPeriods * this.#periodMs)
+    while (
+      samples.length > knobs.delays.samplesMin &&
+      sample.atMs - samples[0]!.atMs > knobs.delays.windowPeriods * this.#periodMs
+    )
       samples.shift();
   }
 
   /** The sample contains queueing too, so the bound falls further, but not below an earlier bound that still holds. */
   #fallBelow(ms: number): void {
     while ((this.#earlierLows.at(-1) ?? 0) > ms) this.#earlierLows.pop();
-    this.lowMs = Math.max(this.#earlierLows.at(-1) ?? 0, ms - queueing.factor * (this.lowMs - ms));
+    this.lowMs = Math.max(this.#earlierLows.at(-1) ?? 0, ms - knobs.delays.queueingFactor * (this.lowMs - ms));
   }
 
   /** Whether the sample shows a recovery that is not believed yet. */
@@ -95,14 +89,25 @@ export class DelayEstimate {
       this.#confirmedAtMs = nowMs;
       return false;
     }
-    if (nowMs - this.#recoveredAtMs > hold.forgottenAfterMs) this.#holdMs = 0;
+    if (nowMs - this.#recoveredAtMs > 2 * knobs.delays.holdMsMax) this.#holdMs = 0;
     this.#recoveredAtMs = nowMs;
     if (nowMs - this.#confirmedAtMs < this.#holdMs) return true;
-    this.#holdMs = Math.min(hold.mostMs, Math.max(hold.firstMs, 2 * this.#holdMs));
+    this.#holdMs = Math.min(knobs.delays.holdMsMax, Math.max(knobs.delays.holdMsMin, 2 * this.#holdMs));
     return false;
   }
 }
 
-function quantile(values: readonly number[], share: number): number {
-  return values.toSorted((a, b) => a - b)[Math.round(share * (values.length - 1))] as number;
+const quantile = (samples: readonly Sample[], share: number, msOf: (sample: Sample) => number): number =>
+  nthLeast(samples.map(msOf), 1 + Math.round(share * (samples.length - 1)));
+
+/** `n` starts at 1. For a few values, counting is far cheaper than sorting. */
+export function nthLeast(values: readonly number[], n: number): number {
+  let least = Number.POSITIVE_INFINITY;
+  for (const value of values) {
+    if (value >= least) continue;
+    let count = 0;
+    for (const other of values) if (other <= value) count++;
+    if (count >= n) least = value;
+  }
+  return least;
 }

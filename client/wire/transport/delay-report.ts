@@ -16,18 +16,21 @@ export interface SlowPart {
 /** How close a node is to its limits (node/membership/step-aside.ts). */
 export interface Strain {
   readonly busyPercent: number;
-  /** Messages queue on several of its links. */
-  readonly isCongested: boolean;
+  /** The recent part of the time in which it stalled or could not vote. Releases up to 0.5.0 do not report it. */
+  readonly uselessPercent: number | null;
 }
 
-export const noStrain: Strain = { busyPercent: 0, isCongested: false };
+export const noStrain: Strain = { busyPercent: 0, uselessPercent: null };
+
+/** Release 0.5.0 takes the second field for a report of congested links. */
+export const encodeStrain = (strain: Strain): unknown[] => [strain.busyPercent, false, strain.uselessPercent];
 
 export function decodeStrain(fields: unknown): Strain {
-  if (!Array.isArray(fields)) return noStrain;
-  const [busyPercent, isCongested] = fields as unknown[];
-  return Number.isFinite(busyPercent)
-    ? { busyPercent: busyPercent as number, isCongested: isCongested === true }
-    : noStrain;
+  if (!Array.isArray(fields) || !Number.isFinite(fields[0])) return noStrain;
+  return {
+    busyPercent: fields[0] as number,
+    uselessPercent: Number.isFinite(fields[2]) ? (fields[2] as number) : null,
+  };
 }
 
 type Row = [node: string, lowMs: number, highMs: number];

@@ -4,8 +4,9 @@
  * Replicas keep the order of the placement unless one is clearly quicker than another. So within one site, reads still
  * spread over all nodes and commits still meet at one.
  */
+import { knobs } from '../knobs.ts';
 import { isMuchSlower, type Delay } from './delay-estimate.ts';
-import type { DelayReport } from './delay-report.ts';
+import type { DelayReport, Strain } from './delay-report.ts';
 
 /** What a session knows about the node at its other end. */
 export interface Measured {
@@ -13,6 +14,7 @@ export interface Measured {
   readonly delays: DelayReport;
   /** By the judgement of most other nodes (node/membership/health.ts). */
   readonly isUnhealthy?: boolean;
+  readonly strain?: Strain;
   /** Changes whenever the other fields may have. */
   readonly measurements: number;
 }
@@ -32,6 +34,8 @@ interface Cost {
   readonly work: Delay;
   readonly flush: Delay;
   readonly isUnhealthy: boolean;
+  /** 0 for a healthy node. */
+  readonly uselessPercent: number;
 }
 
 interface Ranking {
@@ -40,19 +44,8 @@ interface Ranking {
   readonly behind: ReadonlyMap<string, Group>;
 }
 
-/** A node moves ahead of another when it is quicker by both of these, and stays there while it is by half as much. */
-const advantage = { ms: 0.2, share: 0.06 } as const;
-/** Reports are coarser than a session's own measurements, so this much of a difference between them is ignored. */
-const reportErrorMs = 1;
-/** The flushes of healthy disks differ by this much for seconds at a time. */
-const flushNoiseMs = 3;
-/** A vote often waits for the end of an earlier flush. */
-const flushesPerVote = 1.5;
-/** Lists need flushes too, but start them this far ahead (node/ranges/closed-timestamps.ts). */
-const flushLeadMs = 250;
-
 /** The part of a flush that counts for routing. */
-export const slowFlushMs = (flushMs: number): number => Math.max(0, flushMs - flushNoiseMs);
+export const slowFlushMs = (flushMs: number): number => Math.max(0, flushMs - knobs.routes.flushNoiseMs);
 
 export class Routes {
   readonly #measured: (node: string) => Measured | null;
@@ -86,8 +79,10 @@ export class Routes {
     if (known?.measurements === measurements) return known.order;
     const costs = this.#costs('commit', group);
     const bestMs = Math.min(...costs.filter(({ isUnhealthy }) => !isUnhealthy).map(({ work }) => work[high]));
+    const isWorse = (one: Cost): boolean => costs.some((other) => isLessUseful(one, other, false));
     const slow = costs
       .filter(({ work, isUnhealthy }) => isUnhealthy || isMuchSlower(work[low], bestMs))
+      .sort((a, b) => Number(isWorse(a)) - Number(isWorse(b)))
       .map(({ node }) => node);
     const order = [...group.filter((node) => !slow.includes(node)), ...slow];
     this.#leaders.set(group, { measurements, order });
@@ -126,9 +121,11 @@ export class Routes {
       const measured = this.#measured(node);
       if (measured !== null) live.set(node, measured);
     }
-    return [...live].map(([node, { distance, delays, isUnhealthy = false }]) => ({
+    return [...live].map(([node, { distance, delays, strain, isUnhealthy = false }]) => ({
       node,
       isUnhealthy,
+      // An older node does not say how bad it is.
+      uselessPercent: isUnhealthy ? (strain?.uselessPercent ?? 50) : 0,
       distance,
       flush: delays.get(node) ?? [0, 0],
       work: [workMs(work, node, group, live, low), workMs(work, node, group, live, high)],
@@ -136,14 +133,25 @@ export class Routes {
   }
 }
 
-/** Load raises only the upper bounds, so it can postpone a change of order but cannot cause or undo one. */
+function isLessUseful(one: Cost, other: Cost, wasBehind: boolean): boolean {
+  return one.uselessPercent - other.uselessPercent > knobs.routes.advantagePercent / (wasBehind ? 2 : 1);
+}
+
+/**
+ * A node stays behind while the other keeps half of the advantage that it needed. Load raises only the upper bounds, so it
+ * can postpone a change of order but cannot cause or undo one.
+ */
 function isBehind(one: Cost, other: Cost, wasBehind: boolean): boolean {
   if (one.isUnhealthy !== other.isUnhealthy) return one.isUnhealthy;
+  if (isLessUseful(one, other, wasBehind)) return true;
+  if (isLessUseful(other, one, true)) return false;
+  // Each of two reports may be outdated by a change that was too small to send.
+  const reportErrorMs = 2 * knobs.delays.changeMs;
   const bound = wasBehind ? low : high;
   const workGapMs = one.work[low] - other.work[bound];
   const gapMs =
     one.distance[low] - other.distance[bound] + Math.sign(workGapMs) * Math.max(0, Math.abs(workGapMs) - reportErrorMs);
-  const neededMs = Math.max(advantage.ms, advantage.share * other.distance[low]);
+  const neededMs = Math.max(knobs.routes.advantageMs, knobs.routes.advantageShare * other.distance[low]);
   if (gapMs > (wasBehind ? neededMs / 2 : neededMs)) return true;
   // Of two equally near nodes, the one with the slow disk comes second.
   const isNearer = other.distance[low] - one.distance[high] > neededMs / 2;
@@ -154,7 +162,7 @@ function isBehind(one: Cost, other: Cost, wasBehind: boolean): boolean {
 function workMs(work: Work, node: string, group: Group, live: Live, bound: Bound): number {
   const reported = (by: string, about: string): number | undefined => live.get(by)?.delays.get(about)?.[bound];
   const flushMs = (member: string): number => slowFlushMs(reported(member, member) ?? 0);
-  const stallMs = Math.max(0, flushMs(node) - flushLeadMs);
+  const stallMs = Math.max(0, flushMs(node) - knobs.routes.flushLeadMs);
   const majority = (group.length >> 1) + 1;
   if (work === 'answer' || live.size < majority) return stallMs;
   // Nodes of 0.3.0 report nothing, but the other end of their links may.
@@ -164,7 +172,7 @@ function workMs(work: Work, node: string, group: Group, live: Live, bound: Bound
   const ofMajority = (times: number[]): number => times.sort((a, b) => a - b)[majority - 1] as number;
   if (work === 'read') return stallMs + ofMajority(members.map(linkMs));
   // A coordinator takes the quickest of three ways: all votes, two rounds to a majority, or an endorsed prepare.
-  const voteMs = (member: string): number => linkMs(member) + flushesPerVote * flushMs(member);
+  const voteMs = (member: string): number => linkMs(member) + knobs.routes.flushesPerVote * flushMs(member);
   const ways = [2 * ofMajority(members.map(voteMs))];
   if (live.size === group.length) ways.push(Math.max(...members.map(voteMs)));
   if (group.length === 3)

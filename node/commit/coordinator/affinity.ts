@@ -5,6 +5,7 @@
  * within a moment, a partition is found that leads all the contended keys of both transactions; the other coordinator is told,
  * so that both know the same, and each tells those clients that come to it although they had better go elsewhere.
  */
+import { knobs } from '../../../client/wire/knobs.ts';
 import { KeyAffinity } from '../../../client/wire/placement/key-affinity.ts';
 import { Tag, type Lead, type Message } from '../../../client/wire/messages/messages.ts';
 import type { Key, TxnId } from '../../../client/wire/messages/transaction.ts';
@@ -19,12 +20,6 @@ export interface AffinityOptions {
   readonly nowMs: () => number;
 }
 
-/**
- * Meetings at one key within so long that are no accident any more. With fewer, thousands of keys that happen to be met now and
- * then would all be tied together.
- */
-const meetingsMin = 3;
-const windowMs = 1_000;
 /** Keys in one message. */
 const keysMax = 64;
 
@@ -91,13 +86,13 @@ export class CoordinatorAffinity {
 
   #isUsual(key: Key): boolean {
     const now = this.#options.nowMs();
-    if (now - this.#sinceMs >= windowMs) {
+    if (now - this.#sinceMs >= knobs.sharing.meetingsWindowMs) {
       this.#meetings.clear();
       this.#sinceMs = now;
     }
     const meetings = (this.#meetings.get(key) ?? 0) + 1;
     this.#meetings.set(key, meetings);
-    return meetings >= meetingsMin || this.#leads.of(key, now) !== undefined;
+    return meetings >= knobs.sharing.meetingsMin || this.#leads.of(key, now) !== undefined;
   }
 
   /** All that the transaction touches, if this replica has it. */

@@ -4,26 +4,24 @@
  * Waiting for all votes costs the fewest flushes. Another path is taken only if it usually ends before even the quickest
  * recent vote of the last replica. Noise widens the gap between those two measures, so one site stays on the fast path.
  */
-import { Vote } from '../../../client/wire/messages/messages.ts';
+import { knobs } from '../../../client/wire/knobs.ts';
 import type { Outbox } from '../../membership/outbox.ts';
-import type { Group } from '../../membership/topology.ts';
+import { majorityMs, type PeerRecords } from '../../membership/peer-records.ts';
 import { allVotes, mayEndorse, type CommitPath, type Coordination } from './coordination.ts';
-import { VoteTimes } from './vote-times.ts';
 
-/** The least gain for which the fast path is left. */
-const gainMin = { ms: 0.05, share: 0.05 } as const;
 const majorityOfVotes: CommitPath = { waitsForAll: false, partner: null };
 
 export class CommitPaths {
   readonly #outbox: Pick<Outbox, 'isUp' | 'distances'>;
   readonly #alwaysEndorses: boolean;
-  readonly #times = new Map<string, VoteTimes>();
+  readonly #records: PeerRecords;
   /** Replicas that ignored an endorsement in their current session, as releases up to 0.3.0 do. */
   readonly #unsuitable = new Set<string>();
 
-  constructor(outbox: Pick<Outbox, 'isUp' | 'distances'>, alwaysEndorses = false) {
+  constructor(outbox: Pick<Outbox, 'isUp' | 'distances'>, records: PeerRecords, alwaysEndorses = false) {
     this.#alwaysEndorses = alwaysEndorses;
     this.#outbox = outbox;
+    this.#records = records;
   }
 
   choose(coordination: Coordination): CommitPath {
@@ -32,15 +30,14 @@ export class CommitPaths {
     let lastMs = spared.length > 0 ? Number.POSITIVE_INFINITY : 0;
     let firstMs = Number.POSITIVE_INFINITY;
     for (const member of members) {
-      lastMs = Math.max(lastMs, this.#expectedMs(member, this.#timesOf(member)?.leastMs(nowMs)));
-      // Its quickest votes say nothing about its next stall.
-      if (this.#outbox.distances?.isAvoided(member) === true) lastMs = Number.POSITIVE_INFINITY;
+      lastMs = Math.max(lastMs, this.#expectedMs(member, this.#records.of(member).votes.leastMs(nowMs)));
       if (member !== id.node && !spared.includes(member)) firstMs = Math.min(firstMs, this.#usualMs(member, nowMs));
     }
-    const limitMs = Math.min(lastMs - gainMin.ms, lastMs * (1 - gainMin.share));
+    const limitMs = Math.min(lastMs - knobs.votes.gainMs, lastMs * (1 - knobs.votes.gainShare));
     // Every path needs the vote of another node.
     if (firstMs >= limitMs) return allVotes;
-    const majoritiesMs = groups.map((group) => this.#majorityMs(group, spared, nowMs));
+    const msOf = (member: string): number => (spared.includes(member) ? Infinity : this.#usualMs(member, nowMs));
+    const majoritiesMs = groups.map((group) => majorityMs(group, msOf));
     const twoRoundsMs = Math.max(...majoritiesMs) + (majoritiesMs[0] as number);
     const partner = this.#partnerFor(coordination);
     if (partner !== undefined) {
@@ -50,29 +47,12 @@ export class CommitPaths {
     return twoRoundsMs < limitMs ? majorityOfVotes : allVotes;
   }
 
-  asked(replica: string, nowMs: number): void {
-    this.#timesOf(replica)?.asked(nowMs);
-  }
-
-  /** `coordination` is undefined if the transaction is finished. */
-  voted(coordination: Coordination | undefined, replica: string, vote: Vote, nowMs: number): void {
-    const times = this.#times.get(replica);
-    times?.answered();
-    if (coordination?.request.protocol.hasFastPath !== true) return;
-    const { id, startedAtMs, askedAtMs } = coordination;
-    // Other refusals concern one transaction, and say nothing about the replica because they need no flush.
-    if (vote === Vote.unable || vote === Vote.unsure) times?.add(Number.POSITIVE_INFINITY, nowMs);
-    else if (vote === Vote.ok)
-      times?.add(nowMs - (replica === id.node ? startedAtMs : (askedAtMs ?? startedAtMs)), nowMs);
-  }
-
   ignoredEndorsement(replica: string): void {
     this.#unsuitable.add(replica);
   }
 
-  /** It may return with another version, disk or address. */
+  /** It may return with another version. */
   peerDown(peer: string): void {
-    this.#times.delete(peer);
     this.#unsuitable.delete(peer);
   }
 
@@ -84,28 +64,16 @@ export class CommitPaths {
       .sort((a, b) => this.#usualMs(a, startedAtMs) - this.#usualMs(b, startedAtMs))[0];
   }
 
-  #majorityMs({ members, majority }: Group, spared: readonly string[], nowMs: number): number {
-    return members
-      .map((member) => (spared.includes(member) ? Infinity : this.#usualMs(member, nowMs)))
-      .sort((a, b) => a - b)[majority - 1] as number;
-  }
-
   #usualMs(replica: string, nowMs: number): number {
-    if (this.#outbox.distances?.isAvoided(replica) === true) return Number.POSITIVE_INFINITY;
-    return this.#expectedMs(replica, this.#timesOf(replica)?.usualMs(nowMs));
+    return this.#expectedMs(replica, this.#records.of(replica).votes.usualMs(nowMs));
   }
 
   /** Heartbeats show a slow link before a vote does. On a slow disk, a vote may have to wait for the flush before its own. */
-  #expectedMs(replica: string, measuredMs = Number.POSITIVE_INFINITY): number {
+  #expectedMs(replica: string, measuredMs: number): number {
     const { distances } = this.#outbox;
+    // The past votes of an avoided replica say nothing about its next stall.
+    if (!this.#outbox.isUp(replica) || distances?.isAvoided(replica) === true) return Number.POSITIVE_INFINITY;
     if (distances === undefined) return measuredMs;
     return Math.max(measuredMs, distances.msTo(replica)) + distances.extraFlushMs(replica);
-  }
-
-  /** Undefined while the replica is down. */
-  #timesOf(replica: string): VoteTimes | undefined {
-    let times = this.#times.get(replica);
-    if (times === undefined && this.#outbox.isUp(replica)) this.#times.set(replica, (times = new VoteTimes()));
-    return times;
   }
 }

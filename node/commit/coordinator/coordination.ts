@@ -81,7 +81,7 @@ export interface Coordination {
   readonly dataLosses: number;
   /** Lagging members that count as absent (replica-flow.ts). */
   spared: readonly string[];
-  /** When a majority had acknowledged the outcome, on the clock of replica-flow.ts. */
+  /** When a majority had acknowledged the outcome, on the clock `OwnPauses.runningMs`. */
   settledAtMs: number | null;
   /** Members that were sent the writes and have not acknowledged the outcome. */
   readonly unacknowledged: Set<string>;

@@ -1,4 +1,5 @@
 /** What a coordinator is given. */
+import type { PeerRecords } from '../../membership/peer-records.ts';
 import type { Outbox } from '../../membership/outbox.ts';
 import type { KnownIdentities } from '../../membership/known-identities.ts';
 import type { Recovery } from '../recovery/recovery.ts';
@@ -30,6 +31,8 @@ export interface CoordinatorOptions {
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
   readonly piggyback?: Pick<Piggyback, 'preparing' | 'deciding'>;
+  /** Without them, votes are not timed. */
+  readonly records?: PeerRecords;
   /** Without it, every transaction waits for all votes. */
   readonly paths?: Pick<CommitPaths, keyof CommitPaths>;
   /** Without it, every connected replica is sent everything. */

@@ -25,7 +25,7 @@ import {
 } from './coordination.ts';
 import type { CoordinatorOptions } from './coordinator-options.ts';
 import { noteDecision } from './decision-counters.ts';
-import { AdaptiveVoteTimeout } from './vote-timeout.ts';
+import { VoteTimeout } from './vote-timeout.ts';
 import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
 export type { CoordinatorOptions };
@@ -34,7 +34,7 @@ export class Coordinator {
   readonly #options: CoordinatorOptions;
   /** Undecided ones, and decided ones whose outcome some replica has not acknowledged. */
   readonly #coordinations = new Map<number, Coordination>();
-  readonly #patience: AdaptiveVoteTimeout;
+  readonly #patience: VoteTimeout;
   #undecided = 0;
   /** `tick` will be called by itself. */
   #waking = false;
@@ -45,7 +45,7 @@ export class Coordinator {
 
   constructor(options: CoordinatorOptions) {
     this.#options = options;
-    this.#patience = new AdaptiveVoteTimeout(options.fastCommitWaitMs);
+    this.#patience = new VoteTimeout(options.fastCommitWaitMs, options.records);
   }
 
   get tuning(): TunedValue {
@@ -127,7 +127,7 @@ export class Coordinator {
       && this.#options.outbox.send(member, member === path.partner ? addNames(prepare, { endorsed: true }) : prepare);
     if (!sent) return countVote(coordination, coordination.members.indexOf(member), absent, 0);
     coordination.unacknowledged.add(member);
-    if (!coordination.isSole) this.#options.paths?.asked(member, coordination.askedAtMs ?? coordination.startedAtMs);
+    if (!coordination.isSole) this.#options.records?.of(member).votes.asked(coordination.askedAtMs ?? coordination.startedAtMs);
   }
 
   /**
@@ -184,14 +184,11 @@ export class Coordinator {
     const [, node, incarnation, number, vote, detail, key, holder] = message;
     const coordination = this.#find(node, incarnation, number);
     const nowMs = this.#options.nowMs();
-    this.#options.paths?.voted(coordination, from, vote, nowMs);
+    this.#patience.voted(coordination, from, vote, nowMs);
     if (coordination === undefined) return;
     // It has nothing of the transaction, however that ends, and its disk may be away for long.
     if (vote === Vote.unable) coordination.unacknowledged.delete(from);
-    if (coordination.phase === 'decided') {
-      if (vote === Vote.ok) this.#patience.voted(coordination, from, nowMs);
-      return void (coordination.unacknowledged.size === 0 && this.#finish(coordination));
-    }
+    if (coordination.phase === 'decided') return void (coordination.unacknowledged.size === 0 && this.#finish(coordination));
     const member = coordination.members.indexOf(from);
     if (member < 0 || coordination.votes[member] !== Vote.none) return;
     countVote(coordination, member, vote, detail, onlyInOf(message));
@@ -218,8 +215,7 @@ export class Coordinator {
   }
 
   #votedOk(coordination: Coordination, from: string, message: VoteMessage, nowMs: number): void {
-    this.#patience.voted(coordination, from, nowMs);
-    if (coordination.majorityAtMs === nowMs) this.#options.timeouts?.answered(coordination.startedAtMs);
+    this.#patience.countedOk(coordination, nowMs);
     if (from !== coordination.path.partner) return;
     if (namesOf(message)['accepted'] === true) coordination.acceptedByPartner = fieldsOf(message).detail;
     else this.#options.paths?.ignoredEndorsement(from);
@@ -246,6 +242,7 @@ export class Coordinator {
   }
 
   onDecided(from: string, [, node, incarnation, numbers]: Decided): void {
+    this.#options.flow?.acknowledged(from);
     for (const number of numbers) {
       const coordination = this.#find(node, incarnation, number);
       if (coordination === undefined) continue;
@@ -313,13 +310,13 @@ export class Coordinator {
     this.#waking = false;
     const now = this.#options.nowMs();
     const { flow, prepareTimeoutMs, ballotTimeoutMs } = this.#options;
-    flow?.measure(this.#coordinations.values());
+    flow?.measure(this.#coordinations);
     for (const coordination of [...this.#coordinations.values()]) {
       const ageMs = now - coordination.startedAtMs;
       if (flow !== undefined && mayNeedSpared(coordination)) this.#enlist(coordination, flow.substitutes(coordination, ageMs));
       if (coordination.phase === 'voting') {
         const expired = this.#isOverdue(coordination, ageMs, prepareTimeoutMs) || now >= coordination.request.deadlineAtMs;
-        const patience = expired ? 'expired' : this.#patience.isOver(coordination, now) ? 'waited' : 'fresh';
+        const patience = expired ? 'expired' : now >= this.#patience.endsAtMs(coordination) ? 'waited' : 'fresh';
         if (patience === 'fresh') this.#wakeFor(coordination);
         if (patience === coordination.patience) continue;
         coordination.patience = patience;
@@ -391,7 +388,6 @@ export class Coordinator {
 
   #propose(coordination: Coordination, decision: Decision): void {
     invariant(coordination.phase === 'voting', 'a second proposal', coordination.id, coordination.proposed, decision);
-    if (coordination.patience !== 'fresh') this.#patience.gaveUp(coordination);
     coordination.phase = 'proposing';
     coordination.proposed = decision;
     coordination.proposedAtMs = this.#options.nowMs();

@@ -6,6 +6,7 @@
  * outcome arrives, so outcomes are held only briefly, and only after many of them were followed promptly by a prepare.
  * Messages keep their order: a held outcome stays in its session's queue, and leaves ahead of the next message.
  */
+import { knobs } from '../../../client/wire/knobs.ts';
 export interface PiggybackOptions {
   readonly nowMs: () => number;
   /** Runs an action later, as an external event (see Loopback). */
@@ -16,10 +17,6 @@ export interface PiggybackOptions {
   /** Holding starts after this many prompt prepares, and a late one cancels as many. */
   readonly promptPreparesMin: number;
 }
-
-const promptMs = 2;
-/** Longer than `promptMs`, so that the timer wakes the process less often than transactions do. */
-const holdMsMax = 3;
 
 /**
  * A reader that waits for a held outcome loses a few milliseconds, which this many saved frames repay. Simulated
@@ -45,7 +42,7 @@ export class Piggyback {
   preparing(): void {
     if (this.#decidedAtMs === null) return;
     const { nowMs, promptPreparesMin } = this.#options;
-    const change = nowMs() - this.#decidedAtMs <= promptMs ? 1 : -promptPreparesMin;
+    const change = nowMs() - this.#decidedAtMs <= knobs.sharing.promptMs ? 1 : -promptPreparesMin;
     this.#promptPrepares = Math.max(0, Math.min(2 * promptPreparesMin, this.#promptPrepares + change));
     this.#decidedAtMs = null;
     this.#release();
@@ -60,7 +57,7 @@ export class Piggyback {
     if (this.#promptPrepares < promptPreparesMin) return;
     this.#isHolding = true;
     peers.holdOutcomes();
-    if (!this.#isTimerSet) after(holdMsMax, this.#onTimer);
+    if (!this.#isTimerSet) after(knobs.sharing.holdMsMax, this.#onTimer);
     this.#isTimerSet = true;
   }
 
@@ -72,7 +69,7 @@ export class Piggyback {
   /** One timer serves many transactions, which is cheaper than setting and cancelling one for each. */
   readonly #onTimer = (): void => {
     const { nowMs, after } = this.#options;
-    const leftMs = this.#isHolding ? (this.#decidedAtMs as number) + holdMsMax - nowMs() : 0;
+    const leftMs = this.#isHolding ? (this.#decidedAtMs as number) + knobs.sharing.holdMsMax - nowMs() : 0;
     this.#isTimerSet = leftMs > 0;
     if (this.#isTimerSet) after(leftMs, this.#onTimer);
     else this.#release();

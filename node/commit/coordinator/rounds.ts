@@ -10,6 +10,7 @@
  * answered independently. A part that takes twice the usual time is not waited for, nor are later parts for its groups
  * until one is on time again.
  */
+import { knobs } from '../../../client/wire/knobs.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import type { Timer } from '../../../client/wire/environment.ts';
 import type { View } from '../../../client/wire/placement/view.ts';
@@ -27,18 +28,6 @@ export interface RoundsOptions {
   /** With fewer transactions in flight nothing waits, because batching would gain little. */
   readonly crowdMin: number;
 }
-
-/**
- * The limit on the wait for a round. On high-latency links, waiting costs callers more than it saves processor time.
- */
-const roundMsMax = 40;
-/** The resolution of timers. */
-const roundMsMin = 2;
-const callersMsMax = 4;
-/** The next round waits for this fraction of the callers that were just answered. */
-const callersShare = 0.75;
-/** A larger round would gain little more. */
-const transactionsMax = 512;
 
 /** With a single replica group, batches already achieve what rounds would. */
 export function goesByRounds({ members, replicationFactor }: View): boolean {
@@ -77,7 +66,7 @@ export class Rounds {
   #timer: Timer | null = null;
   #isLeaving = false;
   /** The smoothed latency of a round's median part. Using the slowest would let one slow group set the pace for all. */
-  #usualMs = roundMsMax / 2;
+  #usualMs = knobs.sharing.roundMsMax / 2;
   readonly #late = new WeakSet<Group>();
   readonly counters = { rounds: 0, parts: 0, overdueRounds: 0 };
 
@@ -87,7 +76,13 @@ export class Rounds {
 
   get tuning(): TunedValue {
     const observed = this.counters.rounds === 0 ? null : this.#usualMs;
-    return { name: 'round-wait', value: this.#limitMs, min: roundMsMin, max: roundMsMax, observed };
+    return {
+      name: 'round-wait',
+      value: this.#limitMs,
+      min: knobs.sharing.roundMsMin,
+      max: knobs.sharing.roundMsMax,
+      observed,
+    };
   }
 
   /** Counts a transaction of this size for the next round. */
@@ -125,7 +120,8 @@ export class Rounds {
   #partEnded(round: Round, groups: readonly Group[], transactions: number, isAnswered: boolean): void {
     if (!round.undecided.delete(groups)) return;
     const tookMs = this.#options.nowMs() - round.sinceMs;
-    if (round.undecided.size === round.size >> 1) this.#usualMs += (Math.min(roundMsMax, tookMs) - this.#usualMs) / 8;
+    if (round.undecided.size === round.size >> 1)
+      this.#usualMs += (Math.min(knobs.sharing.roundMsMax, tookMs) - this.#usualMs) / 8;
     if (!round.parts.delete(groups)) {
       if (tookMs <= this.#limitMs) for (const group of groups) this.#late.delete(group);
       return;
@@ -137,7 +133,7 @@ export class Rounds {
   }
 
   get #limitMs(): number {
-    return Math.min(roundMsMax, roundMsMin + 2 * this.#usualMs);
+    return Math.min(knobs.sharing.roundMsMax, knobs.sharing.roundMsMin + 2 * this.#usualMs);
   }
 
   #leaveIfDue(): void {
@@ -167,14 +163,17 @@ export class Rounds {
     this.#isLeaving = false;
     if (round.parts.size === 0 || this.#underWay < crowdMin) return void (this.#awaited = null);
     peers.holdOutcomes();
-    this.#wait(transactionsMax, this.#limitMs, () => this.#overdue(round));
+    this.#wait(knobs.sharing.transactionsMax, this.#limitMs, () => this.#overdue(round));
   }
 
   #ended({ transactions, queuedAtFirstAnswer }: Round, tookMs: number): void {
     this.#awaited = null;
     if (transactions < this.#options.crowdMin) return this.#stopWaiting();
-    const wanted = Math.min(transactionsMax, (queuedAtFirstAnswer ?? 0) + callersShare * transactions);
-    this.#wait(wanted, Math.min(callersMsMax, tookMs), () => this.#stopWaiting());
+    const wanted = Math.min(
+      knobs.sharing.transactionsMax,
+      (queuedAtFirstAnswer ?? 0) + knobs.sharing.callersShare * transactions,
+    );
+    this.#wait(wanted, Math.min(knobs.sharing.callersMsMax, tookMs), () => this.#stopWaiting());
   }
 
   #overdue({ parts }: Round): void {

@@ -6,51 +6,49 @@
  * frozen node raises neither measure, and so gets only the configured time.
  */
 import { knobs } from '../../../client/wire/knobs.ts';
+import { majorityMs, type PeerRecords } from '../../membership/peer-records.ts';
 import type { Group } from '../../membership/topology.ts';
 
 export interface TimeoutsOptions {
+  readonly topology: { readonly self: string };
+  readonly records: PeerRecords;
   readonly nowMs: () => number;
-  /** How long the messages or flushes of a node that shows signs of life are known to wait. Undefined without a session. */
-  readonly queueMs: (node: string) => number | undefined;
+  readonly ownFlushMs: () => number;
 }
-
-const halfLifeMsMin = 500;
 
 export class Timeouts {
   readonly #options: TimeoutsOptions;
-  #peakMs = 0;
-  #peakAtMs = 0;
 
   constructor(options: TimeoutsOptions) {
     this.#options = options;
   }
 
-  /** A majority has answered a request that was sent at this time. */
-  answered(sinceMs: number): void {
+  /** The coordinator has decided a transaction that this node has held since that time. */
+  decided(coordinator: string, sinceMs: number): void {
     const nowMs = this.#options.nowMs();
-    if (nowMs - sinceMs <= this.#recentMs(nowMs)) return;
-    this.#peakMs = Math.min(nowMs - sinceMs, knobs.timeouts.msMax / knobs.timeouts.factor);
-    this.#peakAtMs = nowMs;
+    this.#options.records.of(coordinator).decisions.add(nowMs - sinceMs, nowMs);
   }
 
   /** The least time to wait for a majority of each group. */
   forMajorities(groups: readonly Group[]): number {
-    const { nowMs, queueMs } = this.#options;
-    let slowestMs = this.#recentMs(nowMs());
-    for (const { members, majority } of groups) {
-      const queues = members.flatMap((member) => queueMs(member) ?? []).sort((a, b) => a - b);
-      slowestMs = Math.max(slowestMs, queues[majority - 1] ?? 0);
-    }
-    return Math.min(knobs.timeouts.msMax, knobs.timeouts.factor * slowestMs);
+    return Math.max(0, ...groups.map((group) => stretched(majorityMs(group, (member) => this.#answerMs(member)))));
   }
 
   /** The least time to wait for the decision of a connected coordinator. */
   forCoordinator(node: string, groups: readonly Group[]): number {
-    return this.forMajorities([{ members: [node], majority: 1 }, ...groups]);
+    const decisionMs = this.#options.records.of(node).decisions.longestMs(this.#options.nowMs());
+    return Math.max(stretched(Math.max(decisionMs, this.#answerMs(node))), this.forMajorities(groups));
   }
 
-  /** A peak must last until the next answer, which may take as long. */
-  #recentMs(nowMs: number): number {
-    return this.#peakMs * 2 ** ((this.#peakAtMs - nowMs) / Math.max(halfLifeMsMin, this.#peakMs));
+  #answerMs(member: string): number {
+    const { topology, records, nowMs, ownFlushMs } = this.#options;
+    const { session, votes } = records.of(member);
+    const queueMs = session === null ? Infinity : session.queueMs + (session.delays.get(member)?.[0] ?? 0);
+    return Math.max(votes.longestMs(nowMs()), member === topology.self ? ownFlushMs() : queueMs);
   }
+}
+
+/** Waiting longer for a node without a session would not help. */
+function stretched(ms: number): number {
+  return Number.isFinite(ms) ? Math.min(knobs.timeouts.msMax, knobs.timeouts.factor * ms) : 0;
 }

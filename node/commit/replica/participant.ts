@@ -55,7 +55,7 @@ export interface ParticipantOptions {
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
   readonly levels?: Level;
-  readonly timeouts?: { answered(sinceMs: number): void };
+  readonly timeouts?: { decided(coordinator: string, sinceMs: number): void };
 }
 
 export class Participant {
@@ -234,7 +234,7 @@ export class Participant {
       const values = known?.body ?? body ?? (decision === ABORT ? null : this.#waitingBodies.get(formatTxnId(id)) ?? null);
       if (values === null && decision !== ABORT) return this.#askForWrites(from, id);
       // A recovered transaction has waited for a timeout, so its time would raise the next one.
-      if (from === node && known?.promised.round === 0) this.#timeouts?.answered(known.sinceMs);
+      if (from === node && known?.promised.round === 0) this.#timeouts?.decided(from, known.sinceMs);
       // With a vote the journal has the values already, in whatever segment: an undecided record is carried along.
       const journalled = known !== undefined && known.timestamp !== 0;
       this.#ledger.enter([Kind.outcome, node, incarnation, number, decision, journalled ? null : values]);

@@ -1,3 +1,4 @@
+import { PeerRecords } from '../../../node/membership/peer-records.ts';
 import { expect, it, vi } from 'vitest';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { MemberHealth } from '../../../node/membership/health.ts';
@@ -8,7 +9,7 @@ const serving = ['n1', 'n2', 'n3', 'n4'];
 function orderWith(missed, { unhealthy = [], evacuated = [], heard = serving } = {}) {
   const health = new MemberHealth({
     topology: { self: 'n4', serving, out: ['n5', 'n6'], evacuated },
-    peers: { contacts: { watched: new Set(['n5', 'n6']) }, sessions: new Set(heard) },
+    peers: { records: new PeerRecords(), contacts: { watched: new Set(['n5', 'n6']) }, sessions: new Set(heard) },
     levels: { current: 5 },
     nowMs: () => 0,
   });

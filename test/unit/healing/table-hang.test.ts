@@ -1,4 +1,5 @@
 /** When a node takes a long write of its table for a hang. */
+import { PeerRecords } from '../../../node/membership/peer-records.ts';
 import { expect, it } from 'vitest';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { MemberHealth } from '../../../node/membership/health.ts';
@@ -11,10 +12,15 @@ function inOverload() {
   const admission = { refusal: null as string | null };
   const health = new MemberHealth({
     topology: { self: 'n1', active: ids, serving: ids, out: [] },
-    peers: { sessions: new Map(), contacts: {}, distances: { reportHealth() {} } },
+    peers: {
+      records: new PeerRecords(),
+      sessions: new Map(),
+      contacts: { watched: new Set() },
+      distances: { reportHealth() {} },
+    },
     store: { diskHealth: { writes }, admission, cold: { pages: { loader: { readMs: 0 } } }, probeDisk() {} },
     levels: { current: 5 },
-    tickIntervalMs: 1_000,
+    pauses: { totalMs: 0 },
     nowMs: () => nowMs,
   } as never);
   const reportLoad = (isOverloaded: boolean) => health.onCondition('n2', [Tag.condition, null, isOverloaded, []]);

@@ -153,9 +153,9 @@ describe('sessions with peers', () => {
   it('are shown for every other member', () => {
     const bench = new Bench();
     bench.peers.opened(new FakeSession('n3', 1).asSession);
-    expect(bench.peers.status).toEqual([{ id: 'n1', up: false, roundTripMs: 0 }, { id: 'n3', up: true, roundTripMs: 1 }]);
+    expect(bench.peers.status).toMatchObject([{ id: 'n1', up: false, roundTripMs: 0 }, { id: 'n3', up: true, roundTripMs: 1 }]);
     // Or a second one would be restarted beside it.
     bench.peers.leaves('n3');
-    expect(bench.peers.status[1]).toEqual({ id: 'n3', up: false, roundTripMs: 1 });
+    expect(bench.peers.status[1]).toMatchObject({ id: 'n3', up: false, roundTripMs: 1 });
   });
 });

@@ -86,6 +86,14 @@ describe('a client', () => {
     expect(changes.at(-1)?.to).toBe('n1');
   });
 
+  it('prefers the least bad of unhealthy nodes, and ignores small differences', () => {
+    const useless = { n1: 85, n2: 30, n3: 25 };
+    const common = { distance: [0, 1], delays: noDelays, measurements: 1, isUnhealthy: true };
+    const routes = new Routes((node) => ({ ...common, strain: { uselessPercent: useless[node] } }));
+    expect(routes.quickestFirst('commit', group)).toEqual(['n2', 'n3', 'n1']);
+    expect(routes.leadersOf(group)).toEqual(['n2', 'n3', 'n1']);
+  });
+
   it('ignores malformed reports', () => {
     expect(decodeDelays({ n1: 3 })).toBeNull();
     expect(decodeDelays([null, ['n1', 2, 1], ['n2', -1, 1], ['n4', 1, 'x'], ['n3', 1, 2]])).toEqual(

@@ -1,4 +1,5 @@
 /** The coordinator n1 alone: what it says goes to an outbox, what it hears and what time it is are the test's to say. */
+import { PeerRecords } from '../../../../node/membership/peer-records.ts';
 import { Tag, type Vote } from '../../../../client/wire/messages/messages.ts';
 import type { Decision, Key } from '../../../../client/wire/messages/transaction.ts';
 import { Topology } from '../../../../node/membership/topology.ts';
@@ -22,6 +23,7 @@ const timing = { fastCommitWaitMs: 20, prepareTimeoutMs: 2_000, ballotTimeoutMs:
 export class Bench {
   readonly topology: Topology;
   readonly outbox = new ScriptedOutbox();
+  readonly records = new PeerRecords();
   readonly handedOver: { number: number; partitions: readonly number[] }[] = [];
   /** Tells the coordinator what became of the transaction handed over last. */
   recovered: (decision: Decision) => void = () => {};
@@ -39,7 +41,7 @@ export class Bench {
     this.#protocol = protocolNumber(protocol);
     this.coordinator = new Coordinator({
       ...timing, topology, outbox: this.outbox, nowMs: () => this.nowMs, incarnation, after: (delayMs) => this.wakes.push(delayMs),
-      ...(choosesPaths && { paths: new CommitPaths(this.outbox) }),
+      records: this.records, ...(choosesPaths && { paths: new CommitPaths(this.outbox, this.records) }),
       ...more?.(this),
       recovery: {
         start: ({ id, partitions }, _why, onOutcome = () => {}) => {

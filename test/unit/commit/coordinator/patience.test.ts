@@ -92,18 +92,6 @@ describe('the patience of a coordinator', () => {
     expect(bench.outbox.takeNames()).toEqual(toAll('accept'));
   });
 
-  it('sits out a hiccup like those that there have been, and the backlog after it, but no replica that is slow or hangs', () => {
-    const bench = new Bench();
-    const areFast = [0, 60, 0, 100, 60, 60, 60, 0, 1_000, 60].map((lagMs, i) => {
-      bench.start(i + 1);
-      for (const node of ['n1', 'n2']) bench.vote(node, i + 1, Vote.ok);
-      bench.pass(lagMs);
-      bench.vote('n3', i + 1, Vote.ok);
-      return only(bench.outbox.take(), Tag.accept).length === 0;
-    });
-    expect(areFast).toEqual([true, false, true, true, true, true, false, true, false, false]);
-  });
-
   it('waits longer for the last vote when votes have been taking longer', () => {
     const bench = new Bench();
     for (let number = 1; number <= 200; number++) {

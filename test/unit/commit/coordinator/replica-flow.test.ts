@@ -1,3 +1,5 @@
+import { verdictOf } from '../../../../node/membership/verdict.ts';
+import { OwnPauses } from '../../../../node/own-pauses.ts';
 import { describe, expect, it } from 'vitest';
 import { fieldsOf } from '../../../../client/wire/messages/fields.ts';
 import { Tag, Vote } from '../../../../client/wire/messages/messages.ts';
@@ -21,12 +23,20 @@ function commit(bench: Bench, number: number, keys = 1) {
 /** n3 has answered nothing about transaction 1 for these ticks. */
 function silentFor(ticks: number, tickMs = 50, keys = 150) {
   const identities = { dataLosses: new Map(), dataLossCount: 0 };
-  const options = { levels: { current: 5 }, log: { info() {}, warn() {} }, tickIntervalMs: 50, recoveryDelayMs: 1_000 };
+  const pauses = new OwnPauses(50);
+  const options = { levels: { current: 5 }, log: { info() {}, warn() {} }, acknowledgeMs: 400, pauses };
   const bench = new Bench(three, 'dtp', false, (own) => ({
     ...options,
     identities,
-    flow: new ReplicaFlow({ ...options, outbox: own.outbox, nowMs: () => own.nowMs, dropBacklog: () => false }),
+    flow: new ReplicaFlow({ ...options, outbox: own.outbox, records: own.records }),
   }));
+  const record = bench.records.of('n3');
+  record.setSession({ open: true, distance: [0, 0], unansweredMs: 0, lastRoundTripMs: 0 });
+  bench.pass = (ms) => {
+    pauses.measure((bench.nowMs += ms));
+    record.verdict = verdictOf(record, 0, options.acknowledgeMs);
+    bench.coordinator.tick();
+  };
   commit(bench, 1, keys);
   for (let i = 0; i < ticks; i++) bench.pass(tickMs);
   bench.outbox.take();
@@ -34,28 +44,28 @@ function silentFor(ticks: number, tickMs = 50, keys = 150) {
 }
 
 it('a replica that has missed only one small commit still gets prepares', () => {
-  const { bench } = silentFor(12, 50, 1);
+  const { bench } = silentFor(45, 50, 1);
   bench.start(2);
   expect(asked(bench)).toContain('n3');
 });
 
 describe('a lagging replica', () => {
   it('holds back a bounded number of records', () => {
-    const { bench } = silentFor(12);
+    const { bench } = silentFor(45);
     for (let number = 2; number < 300; number++) commit(bench, number);
     expect(asked(bench)).not.toContain('n3');
     expect(unfinished(bench).length).toBeLessThan(10);
   });
 
   it('holds back a transaction that it was sent, until it shows that it has no vote', () => {
-    const { bench } = silentFor(12);
+    const { bench } = silentFor(45);
     expect(unfinished(bench)).toEqual([1]);
     bench.coordinator.onWritesWanted('n3', idOf(1));
     expect(unfinished(bench)).toEqual([]);
   });
 
   it('is not made by a pause of the coordinator', () => {
-    const { bench } = silentFor(2, 5_000);
+    const { bench } = silentFor(5, 5_000);
     bench.start(2);
     expect(asked(bench)).toContain('n3');
   });
@@ -65,7 +75,7 @@ describe('a lagging replica', () => {
     ['a data loss', []],
     ['an outcome', []],
   ])('after news of %s, a late prepare goes to %j', (news, expected) => {
-    const { bench, identities } = silentFor(12);
+    const { bench, identities } = silentFor(45);
     bench.start(2);
     expect(asked(bench)).not.toContain('n3');
     if (news === 'a data loss') identities.dataLossCount++;

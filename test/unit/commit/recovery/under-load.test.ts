@@ -1,3 +1,4 @@
+import { PeerRecords } from '../../../../node/membership/peer-records.ts';
 import { expect, it } from 'vitest';
 import { Tag } from '../../../../client/wire/messages/messages.ts';
 import { ABORT } from '../../../../client/wire/messages/transaction.ts';
@@ -20,15 +21,19 @@ it('bounds the ballots in flight, and starts another when one ends or pauses', (
 
 it('stretches timeouts for a slow majority or coordinator, and only while they are slow', () => {
   let nowMs = 0;
-  const queues: Record<string, number> = { n1: 0, n2: 0, n3: 2_000 };
-  const timeouts = new Timeouts({ nowMs: () => nowMs, queueMs: (node) => queues[node] });
+  const records = new PeerRecords();
+  records.of('n2').setSession({ queueMs: 0, delays: new Map() });
+  records.of('n3').setSession({ queueMs: 2_000, delays: new Map() });
+  const timeouts = new Timeouts({ topology: { self: 'n1' }, records, nowMs: () => nowMs, ownFlushMs: () => 0 });
   const groups = [{ members: all, majority: 2 }];
   expect(timeouts.forMajorities(groups)).toBe(0);
   expect(timeouts.forCoordinator('n3', groups)).toBe(8_000);
-  timeouts.answered(-1_000);
+  timeouts.decided('n2', -500);
+  expect(timeouts.forCoordinator('n2', groups)).toBe(2_000);
+  records.of('n2').votes.add(1_000, nowMs);
   expect(timeouts.forMajorities(groups)).toBe(4_000);
   nowMs = 3_000;
   expect(timeouts.forMajorities(groups)).toBeLessThan(1_000);
-  delete queues['n2'];
+  records.of('n2').setSession(null);
   expect(timeouts.forMajorities(groups)).toBe(8_000);
 });

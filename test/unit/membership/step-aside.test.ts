@@ -1,0 +1,51 @@
+import { expect, it } from 'vitest';
+import { MeasuredDistances } from '../../../node/membership/distances.ts';
+import { PeerRecords } from '../../../node/membership/peer-records.ts';
+import { StepAside } from '../../../node/membership/step-aside.ts';
+
+const calm = {
+  lateMs: 0,
+  busy: 0,
+  isOverloaded: false,
+  isOverloadedElsewhere: false,
+  busyPercent: 0,
+  uselessPercent: 0,
+};
+const weak = { busy: 1, isOverloaded: true, busyPercent: 5 };
+
+/** Whether the node is aside after each phase of 15 seconds. The percentages are those of the other nodes. */
+function asideAfter(phases) {
+  const now = { ...calm, ms: 0 };
+  const records = new PeerRecords();
+  for (const id of ['n2', 'n3'])
+    Object.assign(records.of(id), { usualRoundTripMs: 1, session: { open: true, strain: now } });
+  const distances = new MeasuredDistances('n1', records);
+  const stepAside = new StepAside({
+    nowMs: () => now.ms,
+    pauses: now,
+    busyShare: () => now.busy,
+    log: { info() {} },
+    topology: { self: 'n1', view: { replicationFactor: 3 } },
+    peers: { records, distances },
+    health: { inputs: { isOverloaded: () => now.isOverloaded }, mayBeLoad: () => now.isOverloadedElsewhere },
+  });
+  return phases.map((phase) => {
+    Object.assign(now, calm, phase);
+    for (const endMs = now.ms + 15_000; now.ms < endMs; stepAside.tick()) now.ms += 50 + now.lateMs;
+    return distances.isUnhealthy;
+  });
+}
+
+it.each([
+  ['stalls alone', [{ lateMs: 20 }, {}], [true, false]],
+  ['stalls like the others', [{ lateMs: 20, uselessPercent: 25 }], [false]],
+  ['is late because it works', [{ lateMs: 20, busy: 0.7 }], [false]],
+  ['pauses once', [{ lateMs: 15_000 }], [false]],
+  ['is far busier, but not overloaded', [{ ...weak, isOverloaded: false }], [false]],
+  ['is overloaded beside busy replicas', [{ ...weak, busyPercent: 50 }], [false]],
+  ['is weak for a while', [weak, {}, {}, {}, {}], [true, true, true, true, false]],
+  ['stays the busiest without calls', [weak, ...Array(5).fill({ busy: 0.5 })], Array(6).fill(true)],
+  ['passes the overload on', [weak, { isOverloadedElsewhere: true, busyPercent: 100 }, weak], [true, false, false]],
+])('a node that %s', (_what, phases, expected) => {
+  expect(asideAfter(phases)).toEqual(expected);
+});
