@@ -38,7 +38,8 @@ export class DelayEstimate {
   /** Smoothed over several windows, because one window may be steady by chance. A step counts little. */
   #jitterMs = 0;
   #holdMs = 0;
-  #confirmedAtMs = 0;
+  /** Null during a recovery, which takes two steps if a sample was under way when the delay ended. */
+  #confirmedAtMs: number | null = 0;
   #recoveredAtMs = Number.NEGATIVE_INFINITY;
 
   /** `periodMs`: the usual time between samples. */
@@ -89,9 +90,11 @@ export class DelayEstimate {
       this.#confirmedAtMs = nowMs;
       return false;
     }
+    if (this.#confirmedAtMs === null) return false;
     if (nowMs - this.#recoveredAtMs > 2 * knobs.delays.holdMsMax) this.#holdMs = 0;
     this.#recoveredAtMs = nowMs;
     if (nowMs - this.#confirmedAtMs < this.#holdMs) return true;
+    this.#confirmedAtMs = null;
     this.#holdMs = Math.min(knobs.delays.holdMsMax, Math.max(knobs.delays.holdMsMin, 2 * this.#holdMs));
     return false;
   }

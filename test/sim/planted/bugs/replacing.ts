@@ -42,8 +42,8 @@ export const replacingBugs: readonly PlantedBug[] = [
   }),
   bug('returns-partly-reachable', 'some reach', 'A member gets its share back although another one cannot reach it.', {
     module: nextStep,
-    find: 'this.$voters.some($doubts)',
-    replace: 'false',
+    find: 'return this.$voters.some($doubts);',
+    replace: 'return false;',
   }),
   bug('flapping-is-forgiven', 'flapping', 'Repeated evacuations do not delay a return.', {
     module: absences,
