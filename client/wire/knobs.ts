@@ -52,6 +52,8 @@ export const knobTable = {
     slotMs: [125, 50, 250],
     /** The last votes get this multiple of a majority's time, because a second round also costs flushes. */
     waitFactor: [2, 1, 4],
+    /** A vote that takes more than this multiple of the usual time has met a pause, which should not prolong the wait. */
+    spreadMax: [4, 1, 8],
     /** A smaller gain is not worth the extra flushes of another path. */
     gainMs: [0.05, 0, 0.5],
     /** The same for long times. Reports of delays are no more precise either. */

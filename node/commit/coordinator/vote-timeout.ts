@@ -2,7 +2,7 @@
  * Times the votes, and decides how long to wait for the last ones, which would save a second round trip. Both paths are
  * correct, so this affects only speed.
  *
- * The wait follows the usual time of a majority, which one slow replica does not change. It starts again when a majority
+ * The wait follows the recent time of a majority, which one slow replica does not change. It starts again when a majority
  * has voted, so a pause of the coordinator itself makes no replica look late.
  */
 import { knobs } from '../../../client/wire/knobs.ts';
@@ -30,7 +30,7 @@ export class VoteTimeout {
   endsAtMs({ startedAtMs, majorityAtMs, groups }: Coordination): number {
     this.#majorityMs = 0;
     for (const group of groups) {
-      const ms = majorityMs(group, (member) => this.#records?.of(member).votes.usualMs(startedAtMs) || Infinity);
+      const ms = majorityMs(group, (member) => this.#voteMs(member, startedAtMs));
       if (Number.isFinite(ms)) this.#majorityMs = Math.max(this.#majorityMs, ms);
     }
     return (majorityAtMs ?? startedAtMs) + this.#waitMs;
@@ -53,6 +53,13 @@ export class VoteTimeout {
     for (const { ok, majority } of coordination.tallies) if (ok < majority) return;
     coordination.majorityAtMs = nowMs;
     if (coordination.patience !== 'expired') coordination.patience = coordination.path.waitsForAll ? 'fresh' : 'waited';
+  }
+
+  /** Votes are erratic on saturated nodes, where a second round costs most. */
+  #voteMs(member: string, nowMs: number): number {
+    const votes = this.#records?.of(member).votes;
+    const usualMs = votes?.usualMs(nowMs) || Infinity;
+    return Math.max(usualMs, Math.min(knobs.votes.spreadMax * usualMs, votes?.longestMs(nowMs) ?? 0));
   }
 
   get #waitMs(): number {
