@@ -27,7 +27,7 @@ const namesIn = ({ tables, words }: Traits): string[] => [
 
 /** Statements with the same result have the same effects. */
 export const shapeOf = (traits: Traits): string =>
-  JSON.stringify([traits.kind, traits.tables, ...new Set(namesIn(traits))]);
+  JSON.stringify([traits.kind, traits.tables, traits.words.includes('collate'), ...new Set(namesIn(traits))]);
 
 /** It serves one branch, so that a migration cannot outdate it. */
 export class IndirectUse {

@@ -19,6 +19,9 @@ const operand = new RegExp(
   String.raw`${constant}|(${name})\.${name}(?![\w(])|\b(?:AND|OR|NOT|IS|NULL|ANY|ALL|true|false|lower|upper)\b`,
   'g',
 );
+const textBound = / (?:>=|<) '.*'::(?:text|bpchar|name)\)$/s;
+/** Depending on `extra_float_digits`, the plan shows it rounded. */
+const float = /'::(?:real|double precision)/;
 const quote = (identifier = ''): string => `"${identifier.replaceAll('"', '""')}"`;
 
 export const sourceOf = ({ table, alias, condition }: Scan): string => `ONLY ${table} AS ${alias} WHERE ${condition}`;
@@ -46,13 +49,19 @@ export async function planOf(client: pg.PoolClient, { text, values }: Query): Pr
   return nodes;
 }
 
-/** Throws if the plan uses rows that have no versions on this server. */
-export function scansIn(nodes: readonly Plan[]): Scan[] {
+/**
+ * Throws if the plan uses rows that have no versions on this server. A plan omits collations, so its conditions on text count only
+ * where they use the column's. `hasCollate`: the statement or one of its views names another.
+ */
+export function scansIn(nodes: readonly Plan[], hasCollate: boolean): Scan[] {
   return nodes.flatMap((node) => {
     const { Schema: schema, Alias: alias, 'Relation Name': table, 'Node Type': type } = node;
     if (type === 'Foreign Scan' || type === 'Custom Scan') throw new Error(`cannot check a ${type}`);
     if (table === undefined || type === 'ModifyTable') return [];
-    const terms = [node['Index Cond'], node['Recheck Cond'], node['Filter']].flatMap(termsOf);
+    // From a LIKE in the filter, the planner derives bounds in the collation of the index.
+    const bounds = termsOf(node['Index Cond']).filter((term) => node['Filter'] === undefined || !textBound.test(term));
+    const all = [...bounds, ...termsOf(node['Recheck Cond']), ...termsOf(node['Filter'])];
+    const terms = all.filter((term) => !(hasCollate && term.includes('::')) && !float.test(term));
     const condition = ['true', ...terms.filter((term) => dependsOnlyOn(alias, term))].join(' AND ');
     return { table: `${quote(schema)}.${quote(table)}`, alias: quote(alias), condition };
   });

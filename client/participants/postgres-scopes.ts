@@ -16,7 +16,7 @@ import type { PostgresStart } from './postgres-start.ts';
 import { leadOf, takesSnapshot } from './postgres-statements.ts';
 import { PostgresVersions } from './postgres-versions.ts';
 import { transactionFailed, type SavepointHost, type Scope, type Statement } from './savepoints.ts';
-import type { Query } from './spare-reads.ts';
+import type { OpenWrites, Query } from './spare-reads.ts';
 import type { Guard } from './sql-driver.ts';
 import { isSavepointCommand, traitsOf } from './statement-traits.ts';
 
@@ -124,7 +124,7 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     return this.#versions.stateOf(query, reads, limitMs);
   }
 
-  isUntouched(query: Query, reads: readonly Effect[], writes: readonly Query[], limitMs: number): Promise<boolean> {
+  isUntouched(query: Query, reads: readonly Effect[], writes: OpenWrites, limitMs: number): Promise<boolean> {
     return this.#versions.isUntouched(query, reads, writes, limitMs);
   }
 

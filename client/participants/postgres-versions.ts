@@ -6,7 +6,7 @@ import type pg from 'pg';
 import type { RowState } from './fresh-reads.ts';
 import type { Effect } from './indirect-use.ts';
 import { planOf, scansIn, sourceOf, textRows, type Scan } from './postgres-scans.ts';
-import type { Query } from './spare-reads.ts';
+import type { OpenWrites, Query } from './spare-reads.ts';
 
 /** Runs `work` in a read-only transaction on another connection. Rejects if there is none. */
 export type OnSpare = <T>(limitMs: number, work: (spare: pg.PoolClient) => Promise<T>) => Promise<T>;
@@ -31,7 +31,8 @@ const selectCommits = `
   END $$; SELECT current_setting('dtp.commits') AS commits`;
 /** These decide what the text of a condition means. */
 const selectSettings = `
-  SELECT name, current_setting(name) FROM unnest(ARRAY['search_path', 'TimeZone', 'DateStyle', 'IntervalStyle']) AS name`;
+  SELECT name, current_setting(name)
+  FROM unnest(ARRAY['search_path', 'TimeZone', 'DateStyle', 'IntervalStyle', 'standard_conforming_strings']) AS name`;
 const applySettings = 'SELECT set_config(pair->>0, pair->>1, true) FROM json_array_elements($1) AS pair';
 /** Both texts are reduced to words between spaces. */
 const selectMentioned = String.raw`
@@ -44,6 +45,8 @@ const ageOfSavepoints = `
   SELECT age(transactionid) FROM pg_catalog.pg_locks WHERE locktype = 'transactionid' AND pid = pg_backend_pid()
   ORDER BY 1 DESC OFFSET 1 LIMIT 1`;
 const versionsMax = 100_000;
+
+const hasCollate = (effects: readonly Effect[]): boolean => effects.some(({ words }) => /\bcollate\b/.test(words));
 
 export class PostgresVersions {
   readonly #client: pg.PoolClient;
@@ -66,7 +69,9 @@ export class PostgresVersions {
     if (hidden === null) return 'current';
     return this.#attempt<RowState>(limitMs, 'outdated', async () => {
       const unplanned = await this.#scansOfCode(reads.filter(({ isInCode }) => isInCode === true || !plan));
-      const scans = [...scansIn(plan ?? []), ...unplanned].filter(({ table }) => !table.startsWith('"pg_temp'));
+      const scans = [...scansIn(plan ?? [], hasCollate(reads)), ...unplanned].filter(
+        ({ table }) => !table.startsWith('"pg_temp'),
+      );
       if (scans.length === 0) return 'current';
       // A row has only the low 32 bits of an ID.
       const since = (id: number): string => `(xmin::text::bigint - ${id}) & 4294967295 < ${unassigned - id}`;
@@ -83,11 +88,11 @@ export class PostgresVersions {
   }
 
   /** Whether the open savepoints have created none of the query's rows, and their `writes` cannot have removed one. */
-  isUntouched(query: Query, reads: readonly Effect[], writes: readonly Query[], limitMs: number): Promise<boolean> {
+  isUntouched(query: Query, reads: readonly Effect[], writes: OpenWrites, limitMs: number): Promise<boolean> {
     return this.#attempt(limitMs, false, async () => {
-      const planned = await this.#scansOf(query);
+      const planned = await this.#scansOf(query, hasCollate(reads));
       const removed: Scan[] = [];
-      for (const write of writes) removed.push(...(await this.#scansOf(write)));
+      for (const write of writes.queries) removed.push(...(await this.#scansOf(write, hasCollate(writes.effects))));
       await this.#client.query('SET LOCAL constraint_exclusion = on');
       for (const scan of [...planned, ...(await this.#scansOfCode(reads.filter(({ isInCode }) => isInCode)))]) {
         const created = `SELECT FROM ${sourceOf(scan)} AND age(xmin) <= (${ageOfSavepoints}) LIMIT 1`;
@@ -102,11 +107,11 @@ export class PostgresVersions {
     });
   }
 
-  async #scansOf(query: Query): Promise<Scan[]> {
+  async #scansOf(query: Query, isCollated = false): Promise<Scan[]> {
     const plan = await planOf(this.#client, query);
     if (plan === undefined || plan.some((node) => node['Conflict Resolution'] === 'UPDATE'))
       throw new Error('no plan shows the rows of this statement');
-    return scansIn(plan);
+    return scansIn(plan, isCollated);
   }
 
   /** Functions and triggers have no plan, so they count as using all rows of each table that they mention. */
@@ -114,7 +119,7 @@ export class PostgresVersions {
     if (code.length === 0) return [];
     const scans: Scan[] = [];
     for (const [table] of await textRows(this.#client, selectMentioned, [code.map(({ words }) => words).join(' ')]))
-      scans.push(...(await this.#scansOf({ text: `TABLE ${table}` })));
+      scans.push(...(await this.#scansOf({ text: `TABLE ${table}` }, hasCollate(code))));
     return scans;
   }
 

@@ -13,13 +13,18 @@ export interface Query {
   readonly values?: unknown;
 }
 
+export interface OpenWrites {
+  readonly queries: readonly Query[];
+  readonly effects: readonly Effect[];
+}
+
 export interface SpareHost {
   /** The rows as text. With `spareLimitMs`, it uses a read-only spare connection. */
   rowsOf(query: Query, spareLimitMs?: number): Promise<unknown>;
   /** The same on a spare connection. It rejects if the query meets a row that an open transaction has written. */
   unwrittenRowsOf?(query: Query, limitMs: number): Promise<unknown>;
   /** Whether the open savepoints have changed none of the query's rows. They have only inserted, apart from `writes`. */
-  isUntouched?(query: Query, reads: readonly Effect[], writes: readonly Query[], limitMs: number): Promise<boolean>;
+  isUntouched?(query: Query, reads: readonly Effect[], writes: OpenWrites, limitMs: number): Promise<boolean>;
 }
 
 /** What an open nested transaction has done. */
@@ -102,6 +107,6 @@ export class SpareReads {
     );
     if (writes.length >= writesMax || done.some((each) => each.isInCode === true && mayAffect(each, tables)))
       return false;
-    return this.#host.isUntouched(query, reads, writes, checkLimitMs(this.#guard));
+    return this.#host.isUntouched(query, reads, { queries: writes, effects: done }, checkLimitMs(this.#guard));
   }
 }

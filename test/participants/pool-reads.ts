@@ -29,6 +29,7 @@ export function testPoolReads(setUp, modes) {
   });
 
   testRowChecks(setUp);
+  testSessions(setUp);
 }
 
 function testRowChecks(setUp) {
@@ -50,6 +51,11 @@ function testRowChecks(setUp) {
       "INSERT INTO authors VALUES (') AND (')",
       "UPDATE authors SET n = 3 WHERE id = ') AND (' AND n = 0 RETURNING n",
       3,
+    ],
+    [
+      "INSERT INTO authors VALUES ('a')",
+      `UPDATE counter SET n = (SELECT count(*) FROM authors WHERE id < 'B' COLLATE "en-x-icu") RETURNING n`,
+      1,
     ],
     ["INSERT INTO authors VALUES ('a')", 'UPDATE accounts SET n = census() WHERE id = 10 RETURNING n', 1],
     [
@@ -119,5 +125,37 @@ function testRowChecks(setUp) {
     await Promise.all(read.map((own) => increment(() => (own.pass(), Promise.all(read)))));
     await Promise.all(Array.from({ length: 8 }, increment));
     expect([runs, await orm.elsewhere('SELECT n FROM counter')]).toEqual([12, [{ n: 11 }]]);
+  });
+}
+
+function testSessions(setUp) {
+  it.each([
+    ['an index of another collation', 'enable_seqscan = off', 'name LIKE $1', 'Z9%', "('Z9a', 0)"],
+    ['escapes', 'standard_conforming_strings = off', 'name = $1', "a\\'b", "('a\\''b', 0)"],
+    ['rounded numbers', 'extra_float_digits = 0', 'size = $1', 0.1 + 0.2, `('a', ${0.1 + 0.2})`],
+  ])('a later row is found although the plan has %s', async (_, setting, condition, value, row) => {
+    const orm = await setUp('Kysely', 'postgres', repeatable);
+    await orm.elsewhere(`DROP TABLE IF EXISTS files; CREATE TABLE files (name text COLLATE "en-x-icu", size float8);
+      CREATE INDEX ON files (name COLLATE "C")`);
+    let runs = 0;
+    const { rowCount } = await orm.joined(async (on, sql) => {
+      await sql.query(`SET LOCAL enable_bitmapscan = off; SET LOCAL ${setting}`).then(() => steps.count(orm, on));
+      await orm.elsewhere(++runs === 1 ? `INSERT INTO files VALUES ${row}` : 'INSERT INTO books VALUES (random())');
+      await sql.query('BEGIN');
+      return sql.query(`DELETE FROM files WHERE ${condition}`, [value]).finally(() => sql.query('COMMIT'));
+    });
+    expect([rowCount, runs]).toEqual([1, 2]);
+  });
+
+  it('a query with a session variable is not judged by a connection that lacks it', async () => {
+    const orm = await setUp('Kysely', 'mysql', { isHurried: true });
+    const outcome = orm.joined(async (on) => {
+      await orm.query(on, 'SELECT @account := 10');
+      return orm.nest(on, async (inner) => {
+        await orm.query(inner, 'DELETE FROM accounts WHERE id = 10');
+        return orm.query(on, 'SELECT n FROM accounts WHERE id = @account');
+      });
+    });
+    expect(await outcome.catch(textOf)).toContain('cannot isolate them');
   });
 }
