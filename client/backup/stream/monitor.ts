@@ -173,14 +173,17 @@ export class Monitor {
       this.#reported = { atMs: nowMs, state: this.#state };
       const record = { name, report, ...(facts && { facts }), ...(lease !== undefined && { lease }) };
       if (permit === undefined) return tryRecord(this.#cluster, record);
-      let isDenied = false;
-      const onDenied = (): void => void (isDenied = true);
-      const isRecorded = await tryRecord(this.#cluster, { ...record, report: { ...report, permit } }, onDenied);
-      if (!isDenied) return isRecorded;
-      // A user who may record nothing for a while must not lose the permit for good.
-      this.#isPermitDenied = await tryRecord(this.#cluster, record);
+      let denials = 0;
+      const withPermit = (): Promise<boolean> =>
+        tryRecord(this.#cluster, { ...record, report: { ...report, permit } }, () => void denials++);
+      const isRecorded = await withPermit();
+      if (denials === 0) return isRecorded;
+      // A user who may record nothing for a while must not lose the permit for good. That time can end between two requests.
+      if (!(await tryRecord(this.#cluster, record))) return false;
+      await withPermit();
+      this.#isPermitDenied = denials > 1;
       if (this.#isPermitDenied) this.#options.onAlert(withoutPermit, false);
-      return this.#isPermitDenied;
+      return true;
     });
   }
 

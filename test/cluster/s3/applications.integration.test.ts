@@ -50,6 +50,21 @@ it('a user who may not stop all writes can still protect a database', async () =
   expect(onError.mock.calls.join()).toContain('may not write all keys');
 });
 
+it.each([1, 2])('a user who is denied %i reports keeps the write permit', async (count) => {
+  const [{ s3 }, onError, { askAny }] = [await startMockStore(), vi.fn(), NodeCalls.prototype];
+  const db = await opened(':memory:', { backup: { target, s3, onError } });
+  const reports = [];
+  const spy = vi.spyOn(NodeCalls.prototype, 'askAny').mockImplementation(function (first, make, ...rest) {
+    const text = JSON.stringify(make(0));
+    const isDenied = text.includes('isWriting') && reports.push(text) <= count;
+    return isDenied ? Promise.reject(new DtpError('not-allowed', 'denied')) : askAny.call(this, first, make, ...rest);
+  });
+  onTestFinished(() => spy.mockRestore());
+  while (reports.length < 3) await db.add('n', 1).then(() => db.flushBackup({ timeoutMs: 20_000 }));
+  expect(reports[2]).toContain('permit');
+  expect(onError.mock.calls.join()).not.toContain('may not write all keys');
+});
+
 it('a node that moves to another process still waits for the writer that has lost its lease', async () => {
   const directory = newPath();
   const holder = start(directory, `await open(directory, patient); console.log('open'); process.stdin.resume();`);
