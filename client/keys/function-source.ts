@@ -18,7 +18,8 @@ const simpleString = /^['"`][\w .,:@#/+-]*['"`]$/;
 const hashOf = (parts: unknown[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 12);
 
 export function sourceHashesOf(source: string): SourceHashes {
-  const tokens: string[] = source.match(token) ?? [];
+  // esbuild, and so tsx, writes `void 0` even if it does not minify.
+  const tokens: string[] = source.replaceAll(/\bvoid 0\b/g, 'undefined').match(token) ?? [];
   const headEnd = tokens.findIndex((each, i) => each === '=>' || (each === ')' && tokens[i + 1] === '{'));
   const parameters = tokens.slice(0, headEnd).filter((each) => /^[a-z_$]/i.test(each));
   const code: string[] = [];

@@ -4,7 +4,7 @@
  */
 import type { Router } from '../connection/routing.ts';
 import { inspect } from '../inspect.ts';
-import { isConfirmed, type DefinedIndex } from '../keys/index-states.ts';
+import { isBuiltState, isConfirmed, type DefinedIndex } from '../keys/index-states.ts';
 import { otherFormOf, rowKeyIn, type Index } from '../keys/indexes.ts';
 import { decodeParts } from '../keys/key-parts.ts';
 import type { EncodedKey } from '../keys/keys.ts';
@@ -21,7 +21,7 @@ import { rowsOfSpace, scan, type ScannedPage, type StoredRow } from './scan.ts';
 
 /** A row and its entries expire in separate commits, so a row that is about to expire proves nothing. */
 const expiryMarginMs = 10_000;
-/** The first lookup waits for the check, so its size is limited. */
+/** The first lookup waits for the check, so its size is limited unless it needs all rows. */
 const checkedRowsMax = 20_000;
 const checkedBytesMax = 32 * 1_024 * 1_024;
 
@@ -77,15 +77,32 @@ class Coverage {
   #checkOfPresent: Promise<void> | undefined;
   /** The check has left out rows. */
   isPartial = false;
+  readonly needsAllRows: boolean;
+  #lastCheck: Promise<unknown> = Promise.resolve();
+
+  constructor(needsAll: boolean) {
+    this.needsAllRows = needsAll;
+  }
 
   isKnownAt({ at }: Moment): boolean {
     return at === NEWEST ? this.#coveredAt < Infinity : this.#coveredAt <= at;
   }
 
   require(router: Router, defined: DefinedIndex, moment: Moment): Promise<void> {
-    if (moment.at !== NEWEST) return this.#check(router, defined, moment);
-    this.#checkOfPresent ??= this.#check(router, defined, moment).finally(() => (this.#checkOfPresent = undefined));
+    if (moment.at !== NEWEST) return this.#checkInTurn(router, defined, moment);
+    this.#checkOfPresent ??= this.#checkInTurn(router, defined, moment).finally(
+      () => (this.#checkOfPresent = undefined),
+    );
     return this.#checkOfPresent;
+  }
+
+  /** One check also serves the snapshots that are taken while it runs. */
+  #checkInTurn(router: Router, defined: DefinedIndex, moment: Moment): Promise<void> {
+    const check = this.#lastCheck.then(() =>
+      this.isKnownAt(moment) ? undefined : this.#check(router, defined, moment),
+    );
+    this.#lastCheck = check.catch(() => {});
+    return check;
   }
 
   async #check(router: Router, defined: DefinedIndex, moment: Moment): Promise<void> {
@@ -106,8 +123,12 @@ class Coverage {
   /** Resolves to the timestamp of the check. */
   async #checkRows(router: Router, defined: DefinedIndex, moment: Moment, start?: EncodedKey): Promise<number> {
     let [after, at, count, bytes] = [start, Math.max(0, moment.at), 0, 0];
+    let isLarge = false;
     for await (const page of scan(router, rowsOfSpace(defined.space.name), {}, { after, moment })) {
-      if (count >= checkedRowsMax || bytes >= checkedBytesMax) {
+      const wasLarge = isLarge;
+      isLarge = count >= checkedRowsMax || bytes >= checkedBytesMax;
+      if (isLarge && !wasLarge && this.needsAllRows) warnOfLongCheck(router, defined);
+      if (isLarge && !this.needsAllRows) {
         warnOfUnchecked(router, defined, `only the first ${count} rows were compared with it`);
         this.isPartial = true;
         break;
@@ -144,14 +165,10 @@ export function isCoverageKnown(router: Router, defined: DefinedIndex, state: un
   return coverage?.isKnownAt(moment) === true && !(coverage.isPartial && needsAllRows(defined, state));
 }
 
-/** An index that was built without a version has no record of its function, so only the rows show whether a later version keeps it. */
+/** A higher version may have changed a constant, a helper or a default. Unless it says that it keeps the index, only the rows tell. */
 function needsAllRows({ space: { versioning }, index }: DefinedIndex, state: unknown): boolean {
-  return (
-    typeof state === 'boolean' &&
-    versioning !== undefined &&
-    versioning.version > 1 &&
-    !versioning.namesIndex(index.name, 1)
-  );
+  const builtFor = isBuiltState(state) ? state.version : 1;
+  return versioning !== undefined && versioning.version > builtFor && !versioning.namesIndex(index.name, builtFor);
 }
 
 /** @throws (rejects with) DtpError `index-not-built`. */
@@ -163,13 +180,14 @@ export async function requireCoverage(
 ): Promise<void> {
   if (isCoverageKnown(router, defined, state, moment)) return;
   const byIndex = coverages.get(router) ?? new WeakMap<Index, Coverage>();
-  const coverage = byIndex.get(defined.index) ?? new Coverage();
+  const [known, needsAll] = [byIndex.get(defined.index), needsAllRows(defined, state)];
+  const coverage = known === undefined || (needsAll && !known.needsAllRows) ? new Coverage(needsAll) : known;
   coverages.set(router, byIndex.set(defined.index, coverage));
   if (!coverage.isKnownAt(moment)) await coverage.require(router, defined, moment);
-  if (!coverage.isPartial || !needsAllRows(defined, state)) return;
+  if (!coverage.isPartial || !needsAll) return;
   const { label, space, name } = defined.index;
   const advice = 'Run db.migrate(space) first. If every row keeps its values in the index, list it in keepsIndexes.';
-  const message = `The ${label} was built without a version, and this handle cannot compare all rows with it. ${advice}`;
+  const message = `The ${label} was built for an earlier version, and this user may not read all rows to compare them with it. ${advice}`;
   throw new DtpError('index-not-built', message, { space, index: name, advice });
 }
 
@@ -195,5 +213,12 @@ function warnOfUnchecked(router: Router, { space, index }: DefinedIndex, reason:
   router.environment.warn?.(
     `Lookups in the ${index.label} miss any row whose indexed values migrate changes, and ${reason}. ` +
       'db.reindex(space) repairs all rows. With version and migrations in place of migrate, no check is needed.',
+  );
+}
+
+function warnOfLongCheck(router: Router, { index }: DefinedIndex): void {
+  router.environment.warn?.(
+    `Lookups in the ${index.label} wait until all rows are compared with it, because it was built for an earlier version. ` +
+      'To avoid that, run db.migrate(space). If every row keeps its values in the index, list it in keepsIndexes.',
   );
 }

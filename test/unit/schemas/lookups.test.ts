@@ -148,6 +148,7 @@ it('notices another threshold that no present row shows', () =>
 
 it.each([
   ["(user) => user.age > 1_000 && user.kind === 'a' // Why", 'e=>e.age>1e3&&e.kind==="a"'],
+  ['(t) => (t.open ? t.owner : undefined)', 't=>t.open?t.owner:void 0'],
   ['function (row) { return [row.a, 0.5,]; }', 'a=>[a.a,.5]'],
   ['({ email }) => email.toLowerCase()', '({email:e})=>e.toLowerCase()'],
 ])('takes %s for the same source as %s', (written, built) => {
@@ -164,14 +165,24 @@ it('refuses a cursor of equal bounds for another value', () =>
     await expect(db.page(only('Bonn'), { limit: 5, cursor })).rejects.toThrow('another range');
   }));
 
-it('does not trust a partial comparison with an index that was built without a version', () => {
+it('finds a changed constant that only the last row of a large space shows', () =>
+  scenario(async ({ db }) => {
+    const [before, after, text] = [withLimit(1, 18), withLimit(2, 21), 'x'.repeat(500_000)];
+    for (const id of upTo(80)) await db.set(before(id), { age: 30, city: 'Oslo', text });
+    await db.set(before(99), { age: 19 });
+    await expect(db.count(after.by.adult.equals(false))).rejects.toMatchObject(notBuilt);
+    expect(await db.count(after.by.city.equals('Rome'))).toBe(0);
+  }));
+
+it.each([undefined, 1])('does not trust a partial comparison with an index of version %s', (version) => {
   const rights = [['user'], featurePrefix('index', 'user')];
   return run(
     async ({ db, cluster }) => {
-      await fill(db, withLimit(undefined, 18));
+      await fill(db, withLimit(version, 18));
       const [handle, unstated] = [await cluster.connect({ user: 'app' }), withLimit(2, 18)];
       await expect(handle.count(unstated.by.city.equals('Oslo'))).rejects.toThrow('keepsIndexes');
-      await expect(handle.set(unstated(1), { age: 1 })).rejects.toThrow('keepsIndexes');
+      const written = await handle.set(unstated(1), { age: 1 }).catch(String);
+      expect(String(written).includes('keepsIndexes')).toBe(version === undefined);
       const stated = withLimit(2, 18, { migrations: { 2: { keepsIndexes: ['city'] } } });
       expect(await handle.count(stated.by.city.equals('Oslo'))).toBe(3);
     },
