@@ -54,7 +54,7 @@ function testRowChecks(setUp) {
     ],
     [
       "INSERT INTO authors VALUES ('a')",
-      `UPDATE counter SET n = (SELECT count(*) FROM authors WHERE id < 'B' COLLATE "en-x-icu") RETURNING n`,
+      `UPDATE counter SET n = (SELECT count(*) FROM authors WHERE id COLLATE "en-x-icu" < 'B') RETURNING n`,
       1,
     ],
     ["INSERT INTO authors VALUES ('a')", 'UPDATE accounts SET n = census() WHERE id = 10 RETURNING n', 1],
