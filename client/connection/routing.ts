@@ -241,6 +241,11 @@ export class Router {
     });
   }
 
+  /** Whether the program of a connected member lacks this feature level. */
+  hasMemberBelow(level: number): boolean {
+    return this.view.members.some(({ id }) => (this.#connections.peers.get(id)?.session?.peer.level ?? Infinity) < level);
+  }
+
   addressOf(node: string): string | undefined {
     return this.#connections.addressOf(node);
   }

@@ -111,10 +111,13 @@ export class ClientRanges {
       fills ? readFilled(scans, nowMs, wanted, pageRowsMax) : scans.read(wanted);
     const isAtLevel = Math.min(this.#options.levels.current, client.level ?? 0) >= levelOfLookups;
     const space = withValues ? spaceIdOfIndex(from) : undefined;
+    const deletesDueIn = (rows: PackedRows): boolean =>
+      expiry.deletes(duesIn(rows, wallMs), deadlineAtMs, read, failed);
     const read = (deletesDue: boolean): void => {
       const done = (page: Page<PackedRows>, rowsAt?: PackedRows): void => {
         fills = false;
-        if (deletesDue && expiry.deletes(duesIn(page.rows, wallMs), deadlineAtMs, read, failed)) return;
+        // A write without the definition can give a row an expiry that its entries lack.
+        if (deletesDue && (deletesDueIn(page.rows) || (rowsAt !== undefined && deletesDueIn(rowsAt)))) return;
         if (space === undefined || !has(RangeFlag.indexRows)) return finish(page, rowsAt && { rowsAt });
         finish(page, { indexRows: rowsBehind(rowKeysIn(page.rows, space), client, this.#options) });
       };
@@ -142,7 +145,8 @@ export class ClientRanges {
     if (triesEntry && contains(range, from, this.#options.topology.partitionOf(from))) {
       const done = (rows: PackedRows, names: Names): void => respond({ rows, upTo: 0, next: from }, names);
       const isValidated = has(RangeFlag.indexRows);
-      return readUniqueEntry(this.#options, { client, space, key: from, isValidated, deadlineAtMs, done, fallBack });
+      const wanted = { client, request, space, key: from, isValidated, deadlineAtMs, done, fallBack };
+      return readUniqueEntry(this.#options, wanted);
     }
     const staleMs = staleMsIn(message);
     if (staleMs === null) return fallBack();

@@ -6,11 +6,13 @@ import { dueMsOf } from '../../client/wire/values/expiry.ts';
 import type { Client } from '../commit/client.ts';
 import { localEntries } from '../commit/reads/local-entries.ts';
 import type { ReadEntry, Reads } from '../commit/reads/quorum-reads.ts';
+import type { BlockedView } from '../commit/recovery/blocked.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
 import { rowKeysIn, rowsBehind, type IndexRowsOptions } from './index-rows.ts';
 
 export interface UniqueEntryOptions extends IndexRowsOptions {
-  readonly reads: Pick<Reads, 'get'>;
+  readonly reads: Pick<Reads, 'get' | 'waitsForHolds'>;
+  readonly blocked: Pick<BlockedView, 'inTheWayOf'>;
   readonly ledger: Pick<Ledger, 'locks'>;
   readonly clock: { readonly wallMs: number };
   readonly nowMs: () => number;
@@ -18,6 +20,7 @@ export interface UniqueEntryOptions extends IndexRowsOptions {
 
 export interface UniqueEntry {
   readonly client: Client;
+  readonly request: number;
   readonly space: SpaceId;
   readonly key: Key;
   /** The client's commit validates the entry and the row, so this replica's copies will do. */
@@ -30,7 +33,7 @@ export interface UniqueEntry {
 const packed = (key: Key, { version, value }: ReadEntry): PackedRows => packRows([key, version, value]);
 
 export function readUniqueEntry(options: UniqueEntryOptions, wanted: UniqueEntry): void {
-  const { topology, missedWrites, ledger, reads, clock, nowMs } = options;
+  const { topology, missedWrites, ledger, reads, blocked, clock, nowMs } = options;
   const { client, space, key, done, fallBack } = wanted;
   const isLive = ({ value, version }: ReadEntry): boolean =>
     value !== null && (dueMsOf(value, version) ?? Infinity) > clock.wallMs;
@@ -44,6 +47,12 @@ export function readUniqueEntry(options: UniqueEntryOptions, wanted: UniqueEntry
       return fallBack();
     return done(copy, { isPoint: true, indexRows: rowsBehind([rowKey], client, options) });
   }
+  const keys = [key, rowKey];
+  if (reads.waitsForHolds(keys, () => readUniqueEntry(options, wanted))) return;
+  if (blocked.inTheWayOf(keys) !== null) {
+    client.reads?.releaseCapacity(wanted.request);
+    return fallBack();
+  }
   const found = (entries: ReadEntry[]): void => {
     const [entry, row] = entries as [ReadEntry, ReadEntry];
     const current = packed(key, entry);
@@ -51,5 +60,5 @@ export function readUniqueEntry(options: UniqueEntryOptions, wanted: UniqueEntry
     done(current, { isPoint: true, rowsAt: packed(rowKey, row) });
   };
   // The scan gets the rest of the time, and reports what is in the way.
-  reads.get([key, rowKey], (nowMs() + wanted.deadlineAtMs) / 2, found, fallBack);
+  reads.get(keys, (nowMs() + wanted.deadlineAtMs) / 2, found, fallBack);
 }

@@ -17,7 +17,7 @@ import { Rows, type Row } from '../../ranges/rows.ts';
 import { select, type Selector } from '../../ranges/selector.ts';
 import { routerOf } from '../../router-of.ts';
 import { GetCall } from '../../transaction/single.ts';
-import { RangeFlag } from '../../wire/messages/range-messages.ts';
+import { levelOfLookups, RangeFlag } from '../../wire/messages/range-messages.ts';
 import type { Handle } from '../handle.ts';
 
 const warned = new WeakSet<Index>();
@@ -35,8 +35,9 @@ export async function first(
   if (lookup?.isOfOneValue !== true || staleMs !== undefined)
     return (await db.list(selector, { timeoutMs, signal, staleMs, limit: 1 }).toArray())[0];
   const [router, calls] = [routerOf(db), { timeoutMs, signal }];
-  // A node in this thread answers point reads without any message.
-  const holder = router.directRead === undefined ? undefined : await holderOf(db, lookup, calls);
+  // A node in this thread answers point reads without any message, and an older node would scan.
+  const usesGets = router.directRead !== undefined || router.hasMemberBelow(levelOfLookups);
+  const holder = usesGets ? await holderOf(db, lookup, calls) : undefined;
   if (holder !== undefined) return holder;
   const { range } = select(selector, router.view.partitions);
   const scan = { range, moment: present, flags: RangeFlag.lookup, triesPoint: true };

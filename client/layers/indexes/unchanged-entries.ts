@@ -35,7 +35,7 @@ export class UnchangedEntries {
   /** Whether the commit can check a unique entry in place of a read. Renewals must not use up the application's operations. */
   get mayRenew(): boolean {
     if (!this.#mayPresume || this.#tx.attempt().number > 1 || this.#tx.footprint.operationCount > 0) return false;
-    return this.#router.members.every(({ peer }) => (peer.session?.peer.level ?? Infinity) >= levelOfRenewals);
+    return !this.#router.hasMemberBelow(levelOfRenewals);
   }
 
   #isMigrated(space: SpaceDefinition, version: number): boolean {

@@ -11,6 +11,7 @@ import { routerOf } from '../../../client/router-of.ts';
 import { ticksPerMs } from '../../../client/wire/instants.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { RangeFlag } from '../../../client/wire/messages/range-messages.ts';
+import { allOf } from '../../../node/testing/plan/releases.ts';
 import { Random } from '../../../node/testing/world/random.ts';
 import { tryScripts, type Scene, type Script } from '../planted/blocks/scripted.ts';
 import { strand } from '../planted/held-keys.ts';
@@ -35,6 +36,17 @@ const fill = (db: Database, count: number): Promise<unknown> =>
 async function entriesAt(db: Database, { version }: { version: number }): Promise<number> {
   const entries = await db.list({ startsWith: featurePrefix('index', 'user') }).toArray();
   return entries.filter((entry) => entry.version === version).length;
+}
+
+/** The list grows with each further request. */
+function readRequestsIn(cluster: Scene['cluster']): Tag[] {
+  const requests: Tag[] = [];
+  const counted: readonly Tag[] = [Tag.get, Tag.read, Tag.getAt, Tag.range, Tag.commit];
+  cluster.rules.push({
+    received: ({ message: [tag] }) => void (counted.includes(tag) && requests.push(tag)),
+    sent() {},
+  });
+  return requests;
 }
 
 /** Updates a row at a version that the nodes of other groups have not reached. */
@@ -154,6 +166,32 @@ export const lookupScripts = {
     },
   },
 
+  'a lookup returns no expired row whose entries have no expiry': {
+    shape: alone,
+    async run({ db, sleep }) {
+      const guest = plain.by.email.equals('guest');
+      for (const find of [() => db.first(guest), async () => (await db.list(guest).toArray())[0]]) {
+        await db.set(plain(1), { email: 'guest' });
+        assert(await find());
+        await db.set(['user', 1], { email: 'guest' }, { expireInMs: 2 });
+        await sleep(3);
+        assert.equal(await find(), undefined);
+      }
+    },
+  },
+
+  'first needs no scan on a node of level 5': {
+    shape: { ...alone, releases: { ...allOf('present', 1), nodes: ['fifth'] } },
+    async run({ db, cluster, sleep }) {
+      await db.set(plain(1), { email: 'a' });
+      await db.count(plain.by.email.equals('a'));
+      await sleep(200);
+      const requests = readRequestsIn(cluster);
+      assert(await db.first(plain.by.email.equals('a')));
+      assert.deepEqual(requests, [Tag.get, Tag.get]);
+    },
+  },
+
   'a lookup waits for a held row on a later page': {
     shape: alone,
     async run({ db }) {
@@ -192,12 +230,7 @@ export const lookupScripts = {
       await fill(db, 3);
       await db.count(team);
       await sleep(200);
-      const requests: Tag[] = [];
-      const counted: readonly Tag[] = [Tag.get, Tag.read, Tag.getAt, Tag.range, Tag.commit];
-      cluster.rules.push({
-        received: ({ message: [tag] }) => void (counted.includes(tag) && requests.push(tag)),
-        sent() {},
-      });
+      const requests = readRequestsIn(cluster);
       await db.getMany([versioned(0), 'absent']);
       await db.page(team, { limit: 1 });
       assert.deepEqual(requests, [Tag.read, Tag.range]);

@@ -11,8 +11,10 @@ import { StaleShares } from '../../../client/transaction/stale-shares.ts';
 import { accessKey } from '../../../client/wire/auth/access-record.ts';
 import { noPackedRows, packRows } from '../../../client/wire/messages/packed-rows.ts';
 import { encodeValue } from '../../../client/wire/values/values.ts';
+import { AdmittedReads } from '../../../node/admission/admitted-reads.ts';
 import { rowKeysIn, rowsBehind } from '../../../node/ranges/index-rows.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { strand } from '../../sim/planted/held-keys.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
 const upTo = (count) => Array.from({ length: count }, (_, i) => i);
@@ -328,6 +330,17 @@ describe('a lookup', () => {
       },
       { roles: { eu: { read: [[['user', 'eu']], featurePrefix('index', 'user')] } }, users: { ann: ['eu'] } },
     ));
+
+  it('uses no read capacity while it waits for the held row of a unique value', () =>
+    run(async ({ db, other }) => {
+      const named = space('named', { by: { name: (row) => row.name }, unique: ['name'] });
+      await db.set(named(1), { name: 'Bob' });
+      const stranded = await strand(other, (tx) => tx.set(['named', 1], { name: 'Bob', age: 7 }));
+      const release = vi.spyOn(AdmittedReads.prototype, 'releaseCapacity');
+      await expect(db.first(named.by.name.equals('Bob'), { timeoutMs: 300 })).rejects.toThrow(/held/);
+      expect(release).toHaveBeenCalled();
+      await stranded.report('commit');
+    }));
 
   it('prefers the row of its reservation to an older one from a replica that lags', () => {
     const [key, value] = [encodeKey(user(1)), encodeValue({})];
