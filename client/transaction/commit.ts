@@ -215,6 +215,7 @@ export class Commit implements Exchange {
     const waitsAfterMs = this.#committer.trace?.slowMs;
     if (waitsAfterMs !== undefined) message = addNames(message, { waitsAfterMs });
     if (this.#order.joinedRunMs !== undefined) message = addNames(message, { joinedRunMs: this.#order.joinedRunMs });
+    if (this.#order.rerunMs !== undefined) message = addNames(message, { rerunMs: this.#order.rerunMs });
     if (this.#order.wantsChanges === true) message = addNames(message, { changes: true });
     if (this.#order.isRestore === true) message = addNames(message, { restore: true });
     if (this.#order.hold !== undefined) message = addNames(message, this.#order.hold);

@@ -104,6 +104,8 @@ export interface Order {
   readonly wantsChanges?: boolean;
   /** Set for a transaction that locks rows in other systems: how long its function ran. Without changes, it asks for a turn. See turn.ts. */
   readonly joinedRunMs?: number;
+  /** A rerun on a snapshot repeats all round trips, so its reservation must last as long as this attempt did. */
+  readonly rerunMs?: number;
   /** Extensions of the commit message, by which it takes or releases a hold, or makes the writes of a discarded one. */
   readonly hold?: {
     readonly hold?: EncodedKey; readonly release?: 'commit' | 'rollback'; readonly byHand?: true; readonly own?: true;

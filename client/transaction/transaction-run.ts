@@ -346,6 +346,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     const mayYield = this.#hooks !== null && joinedAttempts.has(this.#hooks) && this.#attempts < this.maxAttempts;
     let order = this.#footprint.order(what);
     if (mayYield && order.writes.length > 0) order = { ...order, joinedRunMs: this.#runMs };
+    if (this.#readsSnapshot) order = { rerunMs: this.#runMs, ...order };
     const holding = what === 'all' ? this.#hooks?.holding : undefined;
     // An older coordinator would ignore the extension, and commit the writes.
     if (holding !== undefined) order = { ...order, hold: holding.names, level: levelOfHolds };
@@ -357,8 +358,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     if (mayKeepReads(this.#attempts, this.maxAttempts) && isWorthKeeping(order, this.#footprint)) {
       order = { wantsChanges: true, ...order };
     }
-    const protocol = hasListed ? null : this.#protocol;
-    const commit = new Commit(this.router, this, order, protocol, hasListed || order.reads.length > 0, reservation);
+    const commit = new Commit(this.router, this, order, hasListed ? null : this.#protocol, hasListed || order.reads.length > 0, reservation);
     if (this.#transaction.name === undefined) this.#transaction.sentBy(commit);
     if (what === 'all') this.#footprint.forgetChanged();
     if (what === 'all' && isAnyWatched()) this.#caller.runInAsyncScope(() => this.#footprint.changedKeys.forEach(reportWrite));

@@ -220,13 +220,13 @@ export class Commits {
       return client.send([Tag.failed, request, ...admitted.refusal]);
     }
     const { protocolNumber, protocol, body } = admitted;
-    const { joinedRunMs } = namesOf(message);
+    const { joinedRunMs, rerunMs = joinedRunMs } = namesOf(message);
     const isJoined = typeof joinedRunMs === 'number' && joinedRunMs >= 0;
     const isAsking = isJoined && operations === null && body.writeKeys.length === 0 && body.readKeys.length === 1;
     const place = isAsking ? placeFor([], body.readKeys) : admitted.place;
     const commit: PendingCommit = {
       client, request, number, epoch, deadlineAtMs: nowMs() + Math.min(deadlineMs, limits.deadlineMsMax), protocolNumber, protocol,
-      wantTurn, turns: returned?.turns ?? 0, runMs: Math.max(returned?.runMs ?? 0, isJoined ? joinedRunMs : 0),
+      wantTurn, turns: returned?.turns ?? 0, runMs: Math.max(returned?.runMs ?? 0, typeof rerunMs === 'number' && rerunMs > 0 ? rerunMs : 0),
       joined: isAsking ? 'asking' : isJoined ? 'locking' : null,
       operations: operations !== null && operations.length > 0 ? operations : null,
       isNearby: namesOf(message)['nearby'] === true, wantsChanges: namesOf(message)['changes'] === true,

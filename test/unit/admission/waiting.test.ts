@@ -78,3 +78,13 @@ it('reads that wait for a blocked transaction do not delay the reads of other cl
     await Promise.all([writing, ...reads]);
   });
 }, 120_000);
+
+it('reservations last for the reruns of snapshot transactions on long links', async () => {
+  await simulate({}, async ({ db, cluster, sleep }) => {
+    cluster.slow(cluster.nodes, 70);
+    await sleep(2_000);
+    const increment = async (tx) => tx.set('hot', ((await tx.get('hot')) ?? 0) + 1);
+    await Promise.all(many(6, () => db.transaction(increment, { snapshot: true })));
+    expect(db.stats.retries).toBe(5);
+  });
+}, 120_000);
