@@ -297,7 +297,9 @@ class Run {
       this.#cluster.addClient('settler', options, async (client) => this.#workload.settle?.(client));
       await this.#until(() => this.#cluster.clientsDone, healingMsMax, () => 'not-settled: unfinished work comes to no end');
     }
-    await this.#until(() => unhealed(this.#cluster) === null, healingMsMax, () => `not-healed: ${healingMsMax} ms after the faults, ${unhealed(this.#cluster)}`);
+    // With one row per response, a copy needs a round trip for each row of the history.
+    const msMax = this.#plan.shape.sizes?.rowsPerAnswer === 1 ? 2 * healingMsMax : healingMsMax;
+    await this.#until(() => unhealed(this.#cluster) === null, msMax, () => `not-healed: ${msMax} ms after the faults, ${unhealed(this.#cluster)}`);
     this.#healedMs = this.#world.nowMs - fromMs;
     this.#cluster.over = false;
     this.#cluster.addClient('reader', { random: this.#random.fork('reader'), hasty: false }, async (client) => {
