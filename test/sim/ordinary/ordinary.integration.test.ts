@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest';
+import { fifthRelease, fourthRelease } from '../../compat/released.ts';
+import { testedReleases } from '../../compat/tested-releases.ts';
+import { checkout, findingsOf, resultOfRelease } from './compare.ts';
+import { drawConditions } from './conditions.ts';
+import { runUnder } from './run.ts';
+
+it.each([1, 6])(
+  'the checkout does as well as the releases under the conditions of seed %i',
+  async (seed) => {
+    const conditions = drawConditions(seed);
+    const releases = [];
+    for (const commit of testedReleases(fourthRelease, fifthRelease))
+      releases.push(await resultOfRelease(conditions, commit));
+    expect(findingsOf(conditions, await runUnder(conditions, checkout), releases)).toEqual([]);
+  },
+  600_000,
+);
+
+it('finds failed calls, a long p99 and suspicions', () => {
+  const own = { calls: [{ ms: 1, error: 'overloaded' }], suspicions: ['n1: replica lags'] };
+  const findings = findingsOf({ step: null }, own, [own, { calls: [{ ms: 10 }] }]);
+  expect(findings.map((text) => text.split(':')[0])).toEqual(['failed', 'slow', 'suspected']);
+});
