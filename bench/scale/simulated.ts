@@ -76,8 +76,7 @@ export async function inModel<T>(
 ): Promise<T> {
   const world = newWorld(seed);
   const ids = nodeIds(nodes);
-  // A saturated cluster leaves single-coordinator mode, but only after longer than these runs last.
-  await startNodes(world, ids, { settings: { timing: { gatherWindowMs: 0 } }, segmentBytes: 2 ** 20, settleMs: 1_000 });
+  await startNodes(world, ids, { settings: {}, segmentBytes: 2 ** 20, settleMs: 1_000 });
   const open = (number: number): Promise<Database> => {
     const environment = world.addHost(`c${number}`, { usesPromises: true }).boot();
     const options = { nodes: ids.map(urlOf), timeoutMs: 60_000, environment };

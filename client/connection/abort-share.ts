@@ -2,19 +2,16 @@
  * How many of a handle's recent commits on two replica groups were aborted. Under heavy contention they share no batches,
  * so they go to their home groups, where those on the same key queue instead of aborting each other.
  */
-
-/** In commits. */
-const window = 32;
-const contendedShare = 0.25;
+import { knobs } from '../wire/knobs.ts';
 
 export class AbortShare {
   #share = 0;
 
   get isHigh(): boolean {
-    return this.#share > contendedShare;
+    return this.#share > knobs.pairs.contendedShare;
   }
 
   record(isAborted: boolean): void {
-    this.#share += (Number(isAborted) - this.#share) / window;
+    this.#share += (Number(isAborted) - this.#share) / knobs.pairs.commits;
   }
 }

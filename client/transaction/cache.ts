@@ -10,6 +10,7 @@
  * asked for until it was found unchanged several times. A large space would have to mislead with each of its keys, so the cache also
  * estimates for each space how likely a row is to be stale.
  */
+import { knobs } from '../wire/knobs.ts';
 import { LRUCache } from 'lru-cache';
 import { Buffer } from 'node:buffer';
 import type { EncodedKey } from '../keys/keys.ts';
@@ -17,10 +18,6 @@ import { hasExpiry } from '../wire/values/expiry.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import { StaleShares } from './stale-shares.ts';
 
-/** How often a key that has misled must be found unchanged before it is believed again. */
-const penaltyMax = 4;
-/** A key that was found unchanged this often in a row is trusted, whatever happens to the rest of its space. */
-const confirmationsToTrust = 16;
 /** Older than this, a value is rather asked for: functions had better not run on what was true long ago, even if they will run again. */
 const ageMsMax = 60_000;
 /** What an entry takes beside its key and value, about. */
@@ -74,7 +71,7 @@ export class Cache {
 
   /** The estimated probability that a result of `find` is stale. */
   riskOf(key: EncodedKey, { confirmations }: Cached): number {
-    return confirmations >= confirmationsToTrust ? 0 : this.#staleShares.of(key);
+    return confirmations >= knobs.cache.confirmationsToTrust ? 0 : this.#staleShares.of(key);
   }
 
   /** A transaction uses the cached row despite a risk. The row counts as current unless `misled` follows. */
@@ -128,7 +125,7 @@ export class Cache {
     const version = this.#entries?.peek(key)?.version ?? 0;
     // If a newer version has arrived since, the transaction lost a race, and would have lost it without the cache too.
     if (version <= found) this.#staleShares.sample(key, true);
-    this.#entries?.set(key, { version, value: nothing, isOver: true, learnedAtMs: 0, penalty: penaltyMax, confirmations: 0 });
+    this.#entries?.set(key, { version, value: nothing, isOver: true, learnedAtMs: 0, penalty: knobs.cache.penalty, confirmations: 0 });
   }
 
   clear(): void {

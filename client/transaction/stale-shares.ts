@@ -1,9 +1,8 @@
 /** For each space, the share of cached rows that other clients had changed by the time a transaction needed them. */
+import { knobs } from '../wire/knobs.ts';
 import type { EncodedKey } from '../keys/keys.ts';
 import { spacePrefixOf } from '../wire/placement/space-prefix.ts';
 
-/** The weight of one row in the moving average. */
-const weight = 1 / 64;
 /** A space is forgotten below this share, about 500 current rows after a single stale one. */
 const shareMin = 1e-5;
 /** Further spaces share one average. That bounds the memory, and keys that begin with an ID learn from each other. */
@@ -25,7 +24,7 @@ export class StaleShares {
     if (!wasStale && this.#shares.size === 0) return;
     const space = this.#spaceOf(key);
     const before = this.#shares.get(space) ?? 0;
-    const share = before + weight * (Number(wasStale) - before);
+    const share = before + (Number(wasStale) - before) / knobs.cache.samples;
     if (share < shareMin) this.#shares.delete(space);
     else this.#shares.set(space, share);
   }

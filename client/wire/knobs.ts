@@ -175,6 +175,40 @@ export const knobTable = {
     /** Locks must be released eventually, however slow the nodes are. */
     msMax: [30_000, 15_000, 40_000],
   },
+  singleCoordinator: {
+    /** With more members, a round needs a frame for nearly every transaction, whichever node coordinates. */
+    membersMax: [16, 8, 24],
+    /** So many concurrent commits per member fill every node's rounds. */
+    withinMax: [32, 8, 64],
+    /** Commits across groups stay longer, because on several coordinators they abort one another. */
+    acrossMax: [160, 64, 320],
+    /** A busier processor limits the whole cluster. */
+    busyShareMax: [0.85, 0.7, 0.95],
+    /** A view change or a garbage collection keeps it busy for fewer windows. */
+    busyWindowsMax: [3, 2, 5],
+    /** The mode starts only below this fraction of each limit, so that a load near a limit does not flap. */
+    margin: [0.6, 0.4, 0.8],
+    /** After it has done harm, the mode stays off much longer than it took to notice that. */
+    restMs: [10_000, 5_000, 20_000],
+    /** Load comes in bursts, and each change of coordinators briefly makes transactions abort one another. */
+    lingerMs: [30_000, 5_000, 40_000],
+  },
+  pairs: {
+    /** Aborts are averaged over few commits, so that batches on two groups grow soon after contention has ended. */
+    commits: [32, 16, 64],
+    /** With more aborts, such batches have one member, and commits do better in the queues of their home groups. */
+    contendedShare: [0.25, 0.1, 0.5],
+    /** The fixed cost of a batch, relative to the cost of sending one member again. */
+    relativeBatchCost: [0.25, 0.1, 1],
+  },
+  cache: {
+    /** A key that was stale must be found unchanged this often, because its space's average hides a hot key. */
+    penalty: [4, 1, 8],
+    /** A key that was unchanged this often in a row is trusted, whatever happens to the rest of its space. */
+    confirmationsToTrust: [16, 4, 32],
+    /** The share of stale rows is averaged over so many, so that a single one does not turn the cache off. */
+    samples: [64, 16, 128],
+  },
 } as const satisfies Record<string, Record<string, readonly [value: number, least: number, most: number]>>;
 
 type Knobs = { readonly [G in keyof typeof knobTable]: Readonly<Record<keyof (typeof knobTable)[G], number>> };

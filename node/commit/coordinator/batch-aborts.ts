@@ -1,4 +1,5 @@
 /** What follows from the abort of a batch: which members caused it, and how large the next batches on two groups may be. */
+import { knobs } from '../../../client/wire/knobs.ts';
 import { AbortReason } from '../../../client/wire/messages/messages.ts';
 import type { ParsedBody } from '../body.ts';
 import type { Refusal } from './coordination.ts';
@@ -15,11 +16,6 @@ export function refusalOfMember({ readKeys, writeKeys }: ParsedBody, refusal: Re
   return readKeys.includes(key) || writeKeys.includes(key) ? refusal : causedByOthers;
 }
 
-/** The fixed cost of a batch, relative to the cost of sending one member again. */
-const relativeBatchCost = 0.25;
-/** In transactions. It is short, so that batches grow soon after contention has ended. */
-const window = 32;
-
 /**
  * A coordinator cannot validate the reads of a group to which it does not belong, so any member may abort a batch on two
  * groups. If each does so with probability p, a member of a batch of n costs `relativeBatchCost / n + n * p`. The limit
@@ -30,11 +26,11 @@ export class PairBatchLimit {
   #aborts = 0;
 
   get value(): number {
-    return Math.max(1, Math.floor(Math.sqrt((relativeBatchCost * this.#members) / this.#aborts)));
+    return Math.max(1, Math.floor(Math.sqrt((knobs.pairs.relativeBatchCost * this.#members) / this.#aborts)));
   }
 
   record(members: number, isAborted: boolean): void {
-    const kept = Math.exp(-members / window);
+    const kept = Math.exp(-members / knobs.pairs.commits);
     this.#members = kept * this.#members + members;
     this.#aborts = kept * this.#aborts + Number(isAborted);
   }

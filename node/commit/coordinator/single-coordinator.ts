@@ -4,12 +4,15 @@
  * By default each replica group has its own coordinator, which spreads the work evenly. Under moderate load that is
  * expensive, because each coordinator pays for frames and flushes for only a few callers. The first member then invites
  * all clients, and its message rounds (rounds.ts) carry everything. It sends clients back when its processor is
- * saturated, or when there are enough of them to fill every node's rounds. Cross-group transactions stay longest: on
- * one coordinator they queue for their keys, whereas on several they abort one another.
+ * saturated, when commits take much longer than before the invitation (as on narrow links), or when there are enough
+ * of them to fill every node's rounds. Cross-group transactions stay longest: on one coordinator they queue for their
+ * keys, whereas on several they abort one another.
  *
  * The invitation is only a hint: any node may coordinate any transaction.
  */
+import { knobs } from '../../../client/wire/knobs.ts';
 import { Gathered, Tag } from '../../../client/wire/messages/messages.ts';
+import { isMuchSlower } from '../../../client/wire/transport/delay-estimate.ts';
 import type { Session } from '../../../client/wire/transport/session.ts';
 import type { Topology } from '../../membership/topology.ts';
 
@@ -30,31 +33,21 @@ export interface SingleCoordinatorOptions {
   readonly nowMs: () => number;
   /** The fraction of the time since the last call in which this node's event loop kept a processor busy. */
   readonly busyShare: () => number;
+  /** The mean duration of this node's latest commits. */
+  readonly commitMs: () => number;
   /** The period over which load is measured; 0 disables the mode on this node. */
   readonly windowMs: number;
   /** Fewer concurrent commits gain nothing from sharing rounds. */
   readonly crowdMin: number;
 }
 
-/** With more members, a round needs a frame for nearly every transaction, whichever node coordinates. */
-const membersMax = 16;
-/** Concurrent commits per member. */
-const loadMax: Readonly<CommitLoad> = { within: 32, across: 160 };
-const busyShareMax = 0.85;
-/** This many consecutive busy windows end the mode. A view change or a garbage collection fills one or two. */
-const busyWindowsMax = 3;
-/** Hysteresis: the mode starts only below this fraction of each limit, so that a load near a limit does not flap. */
-const margin = 0.6;
-/** How long the mode stays off after the processor was saturated. */
-const restMs = 10_000;
-/** Load comes in bursts, and each change of coordinators briefly makes transactions abort one another. */
-const lingerMs = 30_000;
-
 export class SingleCoordinatorMode {
   readonly #options: SingleCoordinatorOptions;
   #mode: Gathered = Gathered.nothing;
   #sum: CommitLoad = { within: 0, across: 0 };
   #samples = 0;
+  #slowSamples = 0;
+  #commitMsBefore = 0;
   #sinceMs: number;
   #busyWindows = 0;
   #restsUntilMs = 0;
@@ -74,12 +67,14 @@ export class SingleCoordinatorMode {
   }
 
   tick(): void {
-    const { commits, nowMs, windowMs } = this.#options;
+    const { commits, commitMs, nowMs, windowMs } = this.#options;
     if (windowMs === 0 || !this.#isEligible) return this.#invite(Gathered.nothing);
     const { within, across } = commits.load;
     this.#sum.within += within;
     this.#sum.across += across;
     this.#samples++;
+    if (this.#mode === Gathered.nothing) this.#commitMsBefore = commitMs();
+    else if (isMuchSlower(commitMs(), this.#commitMsBefore)) this.#slowSamples++;
     if (nowMs() - this.#sinceMs >= windowMs) this.#invite(this.#choose());
   }
 
@@ -92,20 +87,15 @@ export class SingleCoordinatorMode {
       commits,
       isStaying,
     } = this.#options;
-    if (members.length <= replicationFactor || members.length > membersMax) return false;
+    if (members.length <= replicationFactor || members.length > knobs.singleCoordinator.membersMax) return false;
     // A node that this one cannot reach may be reachable for all others, which then do better without this one.
     return members[0]?.id === self && members.every(({ id }) => isStaying(id)) && commits.takesWrites;
   }
 
   #choose(): Gathered {
-    const {
-      topology: {
-        view: { members },
-      },
-      busyShare,
-      nowMs,
-      crowdMin,
-    } = this.#options;
+    const { topology, busyShare, nowMs, crowdMin } = this.#options;
+    const { members } = topology.view;
+    const { margin, busyShareMax, busyWindowsMax, restMs, lingerMs, withinMax, acrossMax } = knobs.singleCoordinator;
     const hasAcross = this.#mode !== Gathered.nothing;
     const hasWithin = this.#mode === Gathered.everything;
     // Of the transactions that it does not attract, this node sees only its own share.
@@ -114,19 +104,18 @@ export class SingleCoordinatorMode {
     const slack = hasAcross ? 1 : margin;
     this.#busyWindows = busyShare() > slack * busyShareMax ? this.#busyWindows + 1 : 0;
     const isBusy = this.#busyWindows >= (hasAcross ? busyWindowsMax : 1);
-    if (isBusy && hasAcross) this.#restsUntilMs = nowMs() + restMs;
+    const isSlower = 2 * this.#slowSamples > this.#samples;
+    if ((isBusy || isSlower) && hasAcross) this.#restsUntilMs = nowMs() + restMs;
     if (isBusy || nowMs() < this.#restsUntilMs) return Gathered.nothing;
     if (within + across >= crowdMin) this.#loadedUntilMs = nowMs() + lingerMs;
-    if (nowMs() >= this.#loadedUntilMs || across > slack * loadMax.across * members.length) return Gathered.nothing;
-    return within > (hasWithin ? 1 : margin) * loadMax.within * members.length
-      ? Gathered.acrossGroups
-      : Gathered.everything;
+    if (nowMs() >= this.#loadedUntilMs || across > slack * acrossMax * members.length) return Gathered.nothing;
+    return within > (hasWithin ? 1 : margin) * withinMax * members.length ? Gathered.acrossGroups : Gathered.everything;
   }
 
   /** Sets the mode for the next window. */
   #invite(mode: Gathered): void {
     this.#sum = { within: 0, across: 0 };
-    this.#samples = 0;
+    this.#samples = this.#slowSamples = 0;
     this.#sinceMs = this.#options.nowMs();
     if (mode === this.#mode) return;
     this.#mode = mode;
