@@ -53,6 +53,7 @@ describe('an exchange', () => {
     pair.connect();
     pair.pass(0);
     expect(pair.deliver()).toBe(2);
+    for (const { exchange } of [pair.a, pair.b]) expect(exchange.missedWrites.isBehind(0)).toBe(false);
     pair.pass(intervalMs - 1);
     expect(pair.deliver()).toBe(0);
     pair.pass(1);
