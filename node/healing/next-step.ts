@@ -194,7 +194,9 @@ class Planner {
     const name = domainOf(kind, lost);
     if (name === null || this.#isAgreed('longLost', lost.id)) return null;
     const { fitness } = this.#situation;
-    const all = this.#view.members.filter((member) => domainOf(kind, member) === name);
+    // A joining member has had no load yet, and no node observes a dead one.
+    const established = this.#view.members.filter(({ state }) => state === 'in' || state === 'leaving');
+    const all = established.filter((member) => domainOf(kind, member) === name);
     const ids = all.filter(isReplaceable).map(({ id }) => id);
     if (ids.some((id) => this.#isPresent(id) && fitness.faultOf(id) === null)) return null;
     // Slow links can take the members out one after another, and each looks healthy once it has no load.

@@ -185,4 +185,10 @@ describe.each(['zone', 'region'])('a %s of n5 and n6', (kind) => {
     expect(next(view, 'n6', { n6: 'unreachable' })).not.toBeNull();
     expect(next(view, 'n6', { n5: 'unreachable', n6: 'late' })).not.toBeNull();
   });
+
+  it.each(['dead', 'joining'])('does not count a %s member as a slow machine', (state) => {
+    const healed = finish(next(home, 'n5', { n5: 'lagging' }), []);
+    const members = [...healed.members, { ...home.members[5], id: 'n7', url: 'ws://n7:1', state }];
+    expect(next({ ...healed, members }, 'n6', { n5: 'unreachable', n6: 'lagging' })).not.toBeNull();
+  });
 });
