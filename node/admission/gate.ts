@@ -78,13 +78,18 @@ export interface GateOptions {
 
 /** A tenth of the time after which replicas start a recovery. */
 const queueMs = 100;
-/** Room beside the window: for clients that have nothing else here, and for work that waits for an unhealthy replica. */
+/** Room beside the window: for light clients, and for work that waits for an unhealthy replica. */
 const reserves = { light: 16 * costPerKey, slow: 256 * costPerKey };
 /** A commit needs several iterations of the event loop, so one iteration may take only this fraction of the target. */
 const iterationsPerTarget = 4;
 /** Beyond `total`, only clients that have less than `perClient` waiting may add more. */
 const waitingBytesMax = { total: 128 * 2 ** 20, perClient: 64 * 1_024 } as const;
 const bytesPerTicket = 1_024;
+
+/** All work of its client would fit the reserve. While commits are slow, even a light client has several in flight. */
+function isLight({ account, cost }: Work): boolean {
+  return account.waiting === 0 && (account.running + 1) * cost <= reserves.light;
+}
 
 export class Gate {
   readonly window = new DelayWindow(queueMs);
@@ -128,7 +133,7 @@ export class Gate {
     const hasRoom = this.window.hasRoomFor(cost) || this.window.widenFor(cost, work.deadlineAtMs - ticket.queuedAtMs);
     const isDoubtful = this.window.isHalfFull && work.deadlineAtMs - ticket.queuedAtMs < this.neededMs;
     if (this.#queue.isEmpty && !isDoubtful && hasRoom) this.#run(ticket, ticket.queuedAtMs);
-    else if (account.running + account.waiting === 0 && cost <= this.#reservesLeft.light) {
+    else if (isLight(work) && cost <= this.#reservesLeft.light) {
       ticket.reserve = 'light';
       this.#reservesLeft.light -= cost;
       this.#run(ticket, ticket.queuedAtMs);
