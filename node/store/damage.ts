@@ -13,6 +13,7 @@
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { RepairStep } from './branch-reading.ts';
+import { keyOfDataKey } from './rows.ts';
 import { LostRanges } from './segments/lost-ranges.ts';
 import { repairSegments } from './segments/segment-repair.ts';
 import type { Suspect } from './segments/segment-tally.ts';
@@ -160,7 +161,7 @@ export class Damage {
   }
 
   #repairNext(read: PeriodicRead): number {
-    const { versions, table, syncState } = this.#parts;
+    const { versions, syncState } = this.#parts;
     const partition = this.#partition;
     const step = read(() => repairSegments(versions(), partition, this.#toRepair, rowsPerTurnMax), inOrder);
     if (step === waiting) return rowsPerTurnMax;
@@ -174,17 +175,30 @@ export class Damage {
     this.#foundDamage ||= step.damaged.length > 0 || !step.isTrue;
     syncState.lostIn(partition)?.add(step.range);
     this.#judge(step, [step.range]);
-    if (step.puts.length === 0) return step.rows;
-    this.#isRemoving = step.damaged.length > 0;
-    table.write(step.puts, () => {
-      if (step.damaged.length > 0) this.#isRemoving = false;
-      this.#checkGone(partition, step);
-    });
+    this.#noteOrigins(step.damaged, step.range.leaf);
+    this.#write(partition, step, step.damaged.length > 0);
     return step.rows;
   }
 
+  /** A row with a damaged slot lies in another leaf than the one whose segment counts it. Returns whether there was such a row. */
+  #noteOrigins(damaged: readonly Buffer[], leafRead?: number): boolean {
+    const origins = damaged.map((at) => this.#parts.versions().suspectAround(this.#partition, keyOfDataKey(at)))
+      .filter(({ leaf }) => leaf !== leafRead && this.#skipped.has(leaf));
+    if (origins.length > 0) this.#note(this.#partition, origins);
+    return origins.length > 0;
+  }
+
+  #write(partition: number, step: Pick<RepairStep, 'damaged' | 'recheck' | 'puts'>, isAwaited: boolean): void {
+    if (step.puts.length === 0) return;
+    this.#isRemoving = isAwaited;
+    this.#parts.table.write(step.puts, () => {
+      if (isAwaited) this.#isRemoving = false;
+      this.#checkGone(partition, step);
+    });
+  }
+
   #mendNext(): number {
-    const { syncState, versions, table } = this.#parts;
+    const { syncState, versions } = this.#parts;
     if (!syncState.damaged.has(this.#partition)) {
       this.#partition = syncState.damaged.values().next().value as number;
       this.#begin();
@@ -199,6 +213,7 @@ export class Damage {
     this.#isWithinBranch = isPartial;
     if (!isPartial) this.#nextBranch++;
     this.#foundDamage ||= damaged.length > 0 || !isTrue;
+    const hasStrayRow = this.#noteOrigins(damaged);
     if (this.#nextBranch === versions().digests.branchesPerPartition) {
       this.#mended.set(partition, (this.#mended.get(partition) ?? 0) + Number(this.#foundDamage && !this.#isPartial));
       syncState.lostIn(partition)?.addAllLeavesExcept(this.#isPartial ? this.#skipped : new Set());
@@ -211,7 +226,7 @@ export class Damage {
     this.#judge({ astray });
     // Otherwise a crash before the next checkpoint would make the node read all segments.
     if (this.#skipped.size > 0 && !syncState.damaged.has(partition)) puts.push(syncState.put());
-    if (puts.length > 0) table.write(puts, () => this.#checkGone(partition, finding));
+    this.#write(partition, finding, hasStrayRow);
     return rows;
   }
 

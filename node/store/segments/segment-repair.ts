@@ -84,7 +84,10 @@ export function repairSegments(
   };
 }
 
-/** Stops only behind an intact fence, so the next step can begin there. */
+/**
+ * Stops only behind an intact fence, so the next step can begin there. A damaged row may have had any key between the
+ * intact table rows on its two sides. Both must be read, or a sum would go on counting the row after its removal.
+ */
 function readSegments(
   versions: Versions,
   { partition, leaf, segments }: { partition: number; leaf: number; segments: LeafSegments },
@@ -99,8 +102,13 @@ function readSegments(
     Buffer,
   ];
   let [rows, work, isMisled, hasEnded] = [0, 0, false, true];
+  /** How many of the damaged rows lie before the last table row that was counted. */
+  let enclosed = 0;
   const hooks = {
-    damaged: (at: Buffer) => damaged.push(at),
+    damaged: (at: Buffer): void => {
+      isMisled ||= rows === 0 && from > 0;
+      damaged.push(at);
+    },
     met: watchOrder(versions, astray),
     // Only the search for the start can be misled. From there on, the scan meets every row.
     onMisled: (at: Buffer): void => {
@@ -115,7 +123,8 @@ function readSegments(
     if (isMisled) break;
     work += workOf(row);
     const isAtFence = tally.add(key, slotOf(key), row.tombstone, itemOf(key, row.version, row.checksum, row.tombstone));
-    hasEnded = ++rows < rowsMax && !(isAtFence && isEnough(tally.index, work));
+    if (enclosed < damaged.length && versions.overlay.get(key) === undefined) enclosed = damaged.length;
+    hasEnded = ++rows < rowsMax && !(isAtFence && enclosed === damaged.length && isEnough(tally.index, work));
     if (!hasEnded) break;
   }
   versions.cold.pages.endIfSkipped();

@@ -162,10 +162,45 @@ describe('damage in a divided leaf', () => {
 
   it('is sought before the suspect too if it may have misled the search', () => {
     const opened = filled();
-    for (const i of [fence, fence + 1]) opened.runtime.store.table.set(placeOf(i), Buffer.from('rotten'));
-    opened.store.entry(keyOf(fence + 1));
+    for (const i of [fence, fence + 2]) opened.runtime.store.table.set(placeOf(i), Buffer.from('rotten'));
+    opened.store.entry(keyOf(fence + 2));
     expect(rowsReadBy(opened.store, () => settle(opened))).toBeLessThan(size / 5);
     expectConsistent(opened);
+  });
+
+  describe('leaves no removed row in a sum', () => {
+    function moveRow({ runtime }: Opened, i: number, place: string): void {
+      runtime.store.table.set(place, runtime.store.table.get(placeOf(i))!);
+      runtime.store.table.delete(placeOf(i));
+    }
+
+    it('if it lies behind a fence that was just written', () => {
+      const opened = filled();
+      opened.store.install(partition, keyOf(fence), 6, toValue('new'));
+      for (const i of [fence - 1, fence + 1]) opened.runtime.store.table.set(placeOf(i), Buffer.from('rotten'));
+      opened.store.entry(keyOf(fence - 1));
+      settle(opened);
+      expectConsistent(opened);
+    });
+
+    it('if a fence reads as a key of the next segment', () => {
+      const opened = filled();
+      const key = encodeKey([['log'], fence, 0]);
+      moveRow(opened, fence, dataKeyText(partition, slotOf(key), key));
+      opened.store.entry(key);
+      settle(opened);
+      expectConsistent(opened);
+    });
+
+    it('if its slot reads as one of another leaf', () => {
+      const opened = filled();
+      const slot = slotOf(keyOf(0)) ^ 0x1000;
+      const i = slot < slotOf(keyOf(0)) ? 0 : size - 1;
+      moveRow(opened, i, dataKeyText(partition, slot, keyOf(i)));
+      opened.store.markOutOfSync(partition, 'of a test', []);
+      expect(rowsReadBy(opened.store, () => settle(opened))).toBeLessThan(size / 5);
+      expectConsistent(opened);
+    });
   });
 
   /** As in LMDB, the row stays where it is. A lookup of the damaged key finds it only by luck. */
