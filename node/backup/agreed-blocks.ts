@@ -41,6 +41,8 @@ export function mergedRows(answers: readonly LeafBlock[]): LeafBlock {
 /** Null if all replicas have sent rows. For one that has not divided the leaf, all of it counts as changed. */
 export function changesOfEach(answers: readonly LeafBlock[]): LeafBlock | null {
   if (answers.every(({ changed }) => changed === undefined)) return null;
+  const split = answers.find(({ changed, next }) => changed !== undefined && next !== null);
+  if (split !== undefined) return split;
   const digests = answers.map((answer) => (answer.changed ? answer.digests : Buffer.alloc(leafDigestBytes)));
   const changed = answers.map((answer) => answer.changed?.[0] ?? [[null, null] as const]);
   return { digests: Buffer.concat(digests), unread: [], rows: emptyBlock, next: null, changed };

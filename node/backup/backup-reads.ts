@@ -195,7 +195,8 @@ export class BackupReads {
       const question: Message = [Tag.scanRows, ...head, bytes, leaf, fieldsOf(request).after];
       const [changedSince, within] = [nameIn(request, 'changedSince'), nameIn(request, 'within')];
       if (within !== undefined) return addNames(question, { within });
-      return changedSince === undefined ? question : addNames(question, { changedSince });
+      if (changedSince === undefined) return question;
+      return addNames(question, { changedSince, until: nameIn(request, 'until') ?? null });
     }
     const [source] = answers;
     // A replica with tombstones reads more than the source did for the same leaves.

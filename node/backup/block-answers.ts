@@ -82,7 +82,8 @@ export class BlockAnswers {
     const [since, ranges] = [nameIn(message, 'changedSince'), nameIn(message, 'within')];
     this.#begin(requester, message, 1, () => {
       if (ranges !== undefined) return readRanges(store, wanted, ranges);
-      return (since === undefined ? null : changedRanges(store, wanted, since)) ?? readRows(store, wanted);
+      const changed = since === undefined ? null : changedRanges(store, wanted, since, nameIn(message, 'until'));
+      return changed ?? readRows(store, wanted);
     });
   }
 

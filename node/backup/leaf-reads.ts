@@ -98,6 +98,7 @@ function readLeaf(
 ): Leaf {
   const { at, since, leafBytesMax, undividedBytesMax = leafBytesMax } = wanted;
   const recent = recentSegments(store, { partition, index }, Math.min(at, since ?? at), rangesPerLeafMax);
+  if (recent !== null && 'splitAt' in recent) return { digest: null, bytesRead: 0 };
   const digest = new LeafDigest(recent?.digestWithRanges ?? stored);
   const rows = new BlockParts();
   let bytesRead = 0;
@@ -194,10 +195,21 @@ export function readRanges(store: LeafSource, wanted: RowsWanted, ranges: readon
   return block(null);
 }
 
-/** The ranges of a divided leaf that may differ between two timestamps. It reads no row. Null for any other leaf. */
-export function changedRanges(store: LeafSource, { leaf, at, rowsMax }: RowsWanted, since: Version): LeafBlock | null {
-  const recent = recentSegments(store, placeOf(store, leaf), Math.min(at, since), rowsMax);
-  return recent && { digests: recent.digestOfRest, unread: [], rows: emptyBlock, next: null, changed: [recent.ranges] };
+/**
+ * The ranges of a divided leaf that may differ between two timestamps, from `after` to `until`. If they are too many, it
+ * has only `next`, the key at which to split the request. It reads no row. Null for any other leaf.
+ */
+export function changedRanges(
+  store: LeafSource,
+  { leaf, after, at, rowsMax }: RowsWanted,
+  since: Version,
+  until: Key | null = null,
+): LeafBlock | null {
+  const recent = recentSegments(store, placeOf(store, leaf), Math.min(at, since), rowsMax, [after, until]);
+  if (recent === null) return null;
+  if ('splitAt' in recent)
+    return { digests: emptyBlock, unread: [], rows: emptyBlock, next: recent.splitAt, changed: [] };
+  return { digests: recent.digestOfRest, unread: [], rows: emptyBlock, next: null, changed: [recent.ranges] };
 }
 
 function placeOf({ tree: { leavesPerPartition } }: LeafSource, leaf: number): { partition: number; index: number } {

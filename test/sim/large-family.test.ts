@@ -7,19 +7,19 @@ import { encodeValue } from '../../client/wire/values/values.ts';
 import { seedsFor } from '../effort.ts';
 import { MemoryDisk } from './memory-folder.ts';
 import { tryLargeLeaves } from './planted/blocks/large-leaves.ts';
-import { tryScripts, type Scene } from './planted/blocks/scripted.ts';
+import { smallShape, tryScripts, type Scene } from './planted/blocks/scripted.ts';
 
 const size = 20_000;
 const keyOf = (n: number) => [['family'], n];
 
-async function fill({ raw, sleep }: Scene): Promise<void> {
-  const rows = Array.from({ length: size }, (_, n) => ({
+async function fill({ raw, sleep }: Scene, length = size): Promise<void> {
+  const rows = Array.from({ length }, (_, n) => ({
     key: encodeKey(keyOf(n)),
     version: 1,
     value: encodeValue(`${Math.sin(n)}`.padEnd(100, `${Math.cos(n)}`)),
   }));
   await sleep(3_000);
-  await bulkLoad(raw, { id: 'family', time: null, prepare: async () => () => [rows] }, { what: '', total: size });
+  await bulkLoad(raw, { id: 'family', time: null, prepare: async () => () => [rows] }, { what: '', total: length });
   await sleep(2_000);
 }
 
@@ -115,6 +115,34 @@ it('the work on a large family follows the changes, and no turn reads much of it
     expect(verification.turn).toBeLessThan(5_000);
   };
   expect(await tryScripts(1, [{ shape, run }])).toEqual([]);
+});
+
+it('an incremental backup follows the changes if their ranges need several answers', async () => {
+  const [rows, writes] = [4_000, 50];
+  // An answer has up to 20 ranges.
+  const sizes = { ...smallShape.sizes, segments: { rowsPerFence: 4, largeLeafRows: 8, rowsPerStep: 400 } };
+  const run = async (scene: Scene) => {
+    const { db, raw, cluster, useOnly } = scene;
+    await fill(scene, rows);
+    const [measure, disk] = [meterOf(scene), new MemoryDisk()];
+    const since = await takeBackup(raw, disk.folder('b/full'), { segmentBytes: 64_000 });
+    await db.transaction((tx) => {
+      for (let n = 0; n < rows; n += rows / writes) tx.set(keyOf(n), 'changed');
+    });
+    // The replicas name different ranges, because n1 misses these.
+    cluster.world.network.partition(['n1'], ['n3']);
+    await useOnly('n3');
+    for (const n of [41, 2_041, rows - 1]) await db.delete(keyOf(n));
+    await useOnly('n1');
+    disk.bytesRead = 0;
+    const cost = await measure(() => takeBackup(raw, disk.folder('b/next'), { since }));
+    expect(cost.result.manifest.written).toMatchObject({ values: writes, deletions: 3 });
+    expect(cost.rows).toBeLessThan(35 * writes);
+    // The base is so small that one search for all ranges reads most of it.
+    expect(disk.bytesRead).toBeLessThan(1.5 * since.manifest.written.bytes);
+    await cost.result.verify();
+  };
+  expect(await tryScripts(1, [{ shape: { sizes, healing: { scrubIntervalMs: 3e10 } }, run }])).toEqual([]);
 });
 
 it.each(seedsFor('scripts with large leaves'))('backups, verification and repairs are right: seed %i', async (seed) => {

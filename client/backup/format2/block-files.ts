@@ -108,6 +108,7 @@ export class BlockFiles {
   /** The blocks that follow that one. It reads ahead only as much as it has read without a gap. */
   #ahead: Buffer[] = [];
   #bytesInOrder = 0;
+  #searched = { leaf: -1, lastPositions: new Map<number, string>() };
 
   /** Reads the directories, and reports the digests of their leaves. */
   static async open(
@@ -159,7 +160,13 @@ export class BlockFiles {
   /** Reads only the blocks that a search for these ordered spans needs. */
   rowsWithin(leaf: number, spans: readonly Span[]): AsyncGenerator<Buffer> {
     const blocks = [...this.#blocksOf(leaf)];
-    return seekRows(blocks.length, (i) => this.#read(leaf, blocks[i] as BlockPlace), spans);
+    if (this.#searched.leaf !== leaf) this.#searched = { leaf, lastPositions: new Map() };
+    return seekRows(
+      blocks.length,
+      (i) => this.#read(leaf, blocks[i] as BlockPlace),
+      spans,
+      this.#searched.lastPositions,
+    );
   }
 
   /** The blocks that may have rows of the leaf. All but the last certainly do. */

@@ -9,7 +9,7 @@
  * the digest of everything else. They count only if the base has those very digests outside them.
  */
 import { BlockReader } from '../../formats/blocks/block.ts';
-import { spanOf, spanOfKey, unionOf, type Span } from '../../formats/blocks/leaf-ranges.ts';
+import { spanOf, spanOfKey, spansWithout, unionOf, type Span } from '../../formats/blocks/leaf-ranges.ts';
 import { digestAt, LeafDigest, type Layout } from '../../formats/blocks/leaves.ts';
 import { aligned, BlockParts, emptyBlock, joinRows, type Blocks } from '../../formats/blocks/merge.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
@@ -150,16 +150,33 @@ async function rowsToCompare(
   const found = await snapshot.changesOf(chain.layout, leaf, since);
   if ('rows' in found) return [chain.rowsOf(leaf), found.rows];
   const ranges = unionOf(found.replicas.flatMap((replica) => replica.ranges));
-  let isWhole = ranges.some(([after, until]) => after === null && until === null);
-  for (const replica of found.replicas) isWhole ||= !(await matchesBase(base, leaf, replica));
-  if (isWhole) return [chain.rowsOf(leaf), snapshot.rowsOf(chain.layout, leaf)];
-  return [chain.rowsOf(leaf, ranges.map(spanOf)), snapshot.rowsOf(chain.layout, leaf, ranges)];
+  const spans = ranges.map(spanOf);
+  const isWhole = ranges.some(([after, until]) => after === null && until === null);
+  if (isWhole || !(await matchBase(base, leaf, spans, found.replicas)))
+    return [chain.rowsOf(leaf), snapshot.rowsOf(chain.layout, leaf)];
+  return [chain.rowsOf(leaf, spans), snapshot.rowsOf(chain.layout, leaf, ranges)];
 }
 
-/** Whether the replica has the base's rows everywhere outside its changed ranges. */
-async function matchesBase({ chain, summaryOf }: Base, leaf: number, replica: ChangedRanges): Promise<boolean> {
-  const rest = new LeafDigest(digestAt(chain.digests, leaf));
-  for await (const block of chain.rowsOf(leaf, replica.ranges.map(spanOf)))
-    for (const row = new BlockReader(block); row.next();) rest.subtract(summaryOf(row).head);
-  return rest.bytes.equals(replica.digestOfRest);
+/**
+ * Whether each replica has the base's rows everywhere outside its changed ranges. Replicas name nearly the same ranges,
+ * so it reads their union once, and then only what each has left out.
+ */
+async function matchBase(
+  { chain, summaryOf }: Base,
+  leaf: number,
+  union: readonly Span[],
+  replicas: readonly ChangedRanges[],
+): Promise<boolean> {
+  const without = async (digest: Buffer, spans: readonly Span[]): Promise<Buffer> => {
+    const rest = new LeafDigest(digest);
+    for await (const block of chain.rowsOf(leaf, spans))
+      for (const row = new BlockReader(block); row.next();) rest.subtract(summaryOf(row).head);
+    return rest.bytes;
+  };
+  const outside = await without(digestAt(chain.digests, leaf), union);
+  for (const { ranges, digestOfRest } of replicas) {
+    const reported = await without(digestOfRest, spansWithout(union, ranges.map(spanOf)));
+    if (!reported.equals(outside)) return false;
+  }
+  return true;
 }

@@ -6,14 +6,16 @@ import { BlockReader } from '../../formats/blocks/block.ts';
 import { positionOf, type Span } from '../../formats/blocks/leaf-ranges.ts';
 import { BlockParts } from '../../formats/blocks/merge.ts';
 
-/** The rows within these ordered spans. `read` returns the leaf's rows in a block; only the last block may have none. */
+/**
+ * The rows within these ordered spans. `read` returns the leaf's rows in a block; only the last block may have none.
+ * `lastPositions` has the last position in each block that a search has read, because later ones pass the same blocks.
+ */
 export async function* seekRows(
   blockCount: number,
   read: (block: number) => Promise<Buffer>,
   spans: readonly Span[],
+  lastPositions = new Map<number, string>(),
 ): AsyncGenerator<Buffer> {
-  /** The last position in each block that a search has read. Later searches pass the same blocks. */
-  const lastPositions = new Map<number, string>();
   const endsBefore = async (block: number, position: string): Promise<boolean> => {
     if (!lastPositions.has(block)) lastPositions.set(block, lastPositionIn(await read(block)));
     return (lastPositions.get(block) as string) < position;

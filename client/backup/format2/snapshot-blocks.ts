@@ -1,6 +1,13 @@
 /** Reads a snapshot of the cluster in table order, one digest leaf after another. */
 import { type LeafRange } from '../../formats/blocks/leaf-ranges.ts';
-import { byLeaf, digestAt, leafDigestBytes, nextDifference, type Layout } from '../../formats/blocks/leaves.ts';
+import {
+  byLeaf,
+  digestAt,
+  LeafDigest,
+  leafDigestBytes,
+  nextDifference,
+  type Layout,
+} from '../../formats/blocks/leaves.ts';
 import { TransferSize } from '../../formats/blocks/transfer-size.ts';
 import { emptyBlock, type Blocks } from '../../formats/blocks/merge.ts';
 import { digestCountOf, packDigests, unpackDigests } from '../../formats/blocks/packed-digests.ts';
@@ -19,7 +26,7 @@ export interface ChangedLeaf {
   readonly rows: Buffer;
 }
 
-/** What one replica reports about a large leaf. */
+/** What one replica reports about a large leaf. Different replicas may have reported its parts. */
 export interface ChangedRanges {
   /** In order. They may have changed since the base. */
   readonly ranges: readonly LeafRange[];
@@ -85,11 +92,20 @@ export class SnapshotBlocks {
     leaf: number,
     since: Version,
   ): Promise<{ replicas: ChangedRanges[] } | { rows: Blocks }> {
-    const answer = await this.#askRows(layout, leaf, null, { changedSince: since });
-    const changed = nameIn(answer, 'changed');
-    if (changed === undefined) return { rows: this.#pages(layout, leaf, {}, Promise.resolve(answer)) };
-    const digests = unpackDigests(fieldsOf(answer).digests);
-    return { replicas: changed.map((ranges, i) => ({ ranges, digestOfRest: digestAt(digests, i) })) };
+    let replicas: ChangedRanges[] = [{ ranges: [], digestOfRest: new LeafDigest().bytes }];
+    const parts: LeafRange[] = [[null, null]];
+    for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
+      const [after, until] = part;
+      const answer = await this.#askRows(layout, leaf, after, { changedSince: since, until });
+      const [changed, { digests: packed, next }] = [nameIn(answer, 'changed'), fieldsOf(answer)];
+      if (changed === undefined)
+        return { rows: this.#pages(layout, leaf, {}, after === null ? Promise.resolve(answer) : undefined) };
+      const digests = unpackDigests(packed);
+      const reports = changed.map((ranges, i) => ({ ranges, digestOfRest: digestAt(digests, i) }));
+      if (next === null) replicas = concatenated(replicas, reports);
+      else parts.push([next, until], [after, next]);
+    }
+    return { replicas };
   }
 
   /** The values of the leaf, or of these ordered ranges in it, merged from the checked rows of a majority. */
@@ -142,4 +158,14 @@ export class SnapshotBlocks {
     else size.took(digestCountOf(digests), router.nowMs() - sentMs);
     return answer;
   }
+}
+
+/** Pairs the reports on two adjacent parts. It uses each at least once, even if the size of a majority has changed. */
+function concatenated(left: readonly ChangedRanges[], right: readonly ChangedRanges[]): ChangedRanges[] {
+  return Array.from({ length: Math.max(left.length, right.length) }, (_, i) => {
+    const [first, second] = [left[i % left.length], right[i % right.length]] as [ChangedRanges, ChangedRanges];
+    const digest = new LeafDigest(first.digestOfRest);
+    digest.addDigest(second.digestOfRest);
+    return { ranges: first.ranges.concat(second.ranges), digestOfRest: digest.bytes };
+  });
 }

@@ -55,3 +55,18 @@ export function rangesBehind(ranges: readonly LeafRange[], after: Key | null): r
   if (first === undefined) return [];
   return [spanOf(first).from < from ? [after, first[1]] : first, ...ranges.slice(at + 1)];
 }
+
+/** What is left of ordered spans without these ordered parts of them. */
+export function spansWithout(spans: readonly Span[], parts: readonly Span[]): Span[] {
+  const left: Span[] = [];
+  let next = 0;
+  for (const span of spans) {
+    let { from } = span;
+    for (let part = parts[next]; part !== undefined && part.to <= span.to; part = parts[++next]) {
+      if (from < part.from) left.push({ from, to: part.from });
+      from = part.to;
+    }
+    if (from < span.to) left.push({ from, to: span.to });
+  }
+  return left;
+}

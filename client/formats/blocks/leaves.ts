@@ -68,6 +68,11 @@ export class LeafDigest {
     this.#lanes[1] = BigInt.asUintN(64, (this.#lanes[1] as bigint) + b);
   }
 
+  addDigest(other: Buffer): void {
+    this.#lanes[0] = BigInt.asUintN(64, (this.#lanes[0] as bigint) + other.readBigUInt64LE(0));
+    this.#lanes[1] = BigInt.asUintN(64, (this.#lanes[1] as bigint) + other.readBigUInt64LE(8));
+  }
+
   subtract(row: RowHead): void {
     const { a, b } = itemOfRow(row);
     this.#lanes[0] = BigInt.asUintN(64, (this.#lanes[0] as bigint) - a);

@@ -25,7 +25,7 @@ interface LargeLeafNames {
   readonly pageAfter: Key | null;
   /** In the answer to that. Flat, for each digest: its last key, or null at the end of the partition, and its number of keys. */
   readonly parts: readonly (Key | null | number)[];
-  /** In `auditKeys`: the last key that is wanted. */
+  /** In `auditKeys`, and beside `changedSince`: the last key that is wanted. */
   readonly until: Key | null;
 }
 

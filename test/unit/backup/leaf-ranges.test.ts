@@ -8,6 +8,7 @@ import {
   rangesBehind,
   spanOf,
   spanOfKey,
+  spansWithout,
   unionOf,
   type LeafRange,
 } from '../../../client/formats/blocks/leaf-ranges.ts';
@@ -52,6 +53,9 @@ it('a search finds the rows in the union of any ranges', () =>
       async (ranges, rowsPerBlock, n) => {
         const union = unionOf(ranges);
         expect((await seek(rowsPerBlock, union.map(spanOf))).found).toEqual(inRanges(ranges));
+        const some = unionOf(ranges.slice(n % 6));
+        const { found } = await seek(rowsPerBlock, spansWithout(union.map(spanOf), some.map(spanOf)));
+        expect(found).toEqual(inRanges(ranges).filter((key) => !inRanges(some).includes(key)));
         expect(inRanges(rangesBehind(union, keys[n]))).toEqual(inRanges(ranges).filter((key) => key > keys[n]));
       },
     ),

@@ -351,15 +351,28 @@ it('the changed ranges of a leaf stay within their limit, and the digest covers 
   for (let i = 0; i < size; i += 97) store.install(partition, keyOf(i), 20, toValue(i % 2 === 0 ? null : 'new'));
   // A repair may bring old versions, which are still in the overlay.
   store.install(partition, keyOf(150), 6, null);
-  for (const rowsMax of [100, 5]) {
-    const { changed, digests } = changedRanges(store, { ...wanted, rowsMax }, 10)!;
+  // Most of these bounds are no fences.
+  const parts: (string | null)[][] = [
+    [null, null],
+    [keyOf(40), keyOf(41)],
+    [keyOf(96), keyOf(1_111)],
+    [keyOf(530), null],
+  ];
+  for (const [after, until] of parts) {
+    expect(parts.length).toBeLessThan(30);
+    const { changed, digests, next } = changedRanges(store, { ...wanted, after, rowsMax: 5 }, 10, until)!;
+    if (next !== null) {
+      parts.push([after, next], [next, until]);
+      continue;
+    }
+    const isInPart = (key: string) => key > (after ?? '') && key <= (until ?? '\xff');
     const inside = new Set<string>();
     for (const row = new BlockReader(readRanges(store, wanted, changed![0]).rows); row.next();) inside.add(row.key);
-    const outside = [...store.rows(partition, leaf)].filter(([key]) => !inside.has(key));
+    const outside = [...store.rows(partition, leaf)].filter(([key]) => isInPart(key) && !inside.has(key));
     const digest = new LeafDigest();
     for (const [key, row] of outside) if (!row.tombstone) digest.add({ ...row, key });
-    expect(changed![0].length).toBeLessThanOrEqual(rowsMax);
-    expect(outside.every(([, { version }]) => version <= 10) && outside.length > 0).toBe(true);
+    expect(changed![0].length).toBeLessThanOrEqual(5);
+    expect([...inside].every(isInPart) && outside.every(([, { version }]) => version <= 10)).toBe(true);
     expect(digests).toEqual(digest.bytes);
   }
 });

@@ -16,13 +16,16 @@ const inUnitTest = (name: string, wrong: string, patch: Patch): PlantedBug => ({
 export const largeLeafBugs: readonly PlantedBug[] = [
   inScript('backup-trusts-version-bounds', 'A backup reads only the changed ranges, without proof for the rest.', {
     module: copy,
-    find: '$rest.bytes.equals($replica.digestOfRest)',
+    find: '$reported.equals($outside)',
+    in: 'matchBase',
     replace: 'true',
   }),
   inScript('backup-ranges-of-one-replica', 'A backup reads only the ranges that the first replica has changed.', {
     module: copy,
-    find: '$found.replicas.flatMap($each)',
-    replace: '$found.replicas.slice(0, 1).flatMap($each)',
+    find: '$snapshot.changesOf($layout, $leaf, $since)',
+    replace:
+      '$snapshot.changesOf($layout, $leaf, $since)' +
+      ".then((planted) => ('rows' in planted ? planted : { replicas: planted.replicas.slice(0, 1) }))",
   }),
   inScript('backup-ranges-without-history', 'A backup takes the present rows of a changed range.', {
     module: 'node/backup/leaf-reads.ts',
