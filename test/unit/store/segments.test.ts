@@ -208,7 +208,8 @@ describe('a row that is lost without a trace', () => {
 describe('a scan that a damaged key has misled', () => {
   /** A search for the rows from 100 on ends behind row 200, whose key has become that of a lower row. */
   it('reports the rows that it has passed over, however many segments they span', () => {
-    const opened = open(closeStore(filled(300)));
+    // A smaller leaf would be read whole, without a search.
+    const opened = open(closeStore(filled(600)));
     const { table } = opened.store.versions as Versions;
     const range = table.range.bind(table);
     const [start, beyond] = [placeOf(100), `${placeOf(200)}\0`].map((place) => Buffer.from(place, 'latin1'));
