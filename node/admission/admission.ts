@@ -111,19 +111,22 @@ export class Admission {
     return false;
   }
 
-  /** Under load, round trips and flushes are long because they queue. So they count as longer only while the node is quiet. */
+  /** Under load, round trips and flushes are long because they queue. So only those of a quiet node count without proof. */
   #measureLatency(): void {
     const { nowMs, roundTripMs, flushMs, trafficBytes } = this.#options;
     const { window } = this.writes;
     const [lowMs, highMs] = flushMs();
-    this.#quietRoundTripMs = Math.min(this.#quietRoundTripMs, roundTripMs());
+    const presentMs = roundTripMs();
+    this.#quietRoundTripMs = Math.min(this.#quietRoundTripMs, presentMs);
     this.#quietFlushMs = Math.min(this.#quietFlushMs, highMs);
     window.flushMs = Math.min(this.#quietFlushMs, lowMs);
+    this.reads.window.steadyMs = presentMs;
+    window.steadyMs = lowMs + presentMs;
     if (nowMs() - this.#traffic.atMs < quiet.periodMs) return;
     const bytes = trafficBytes();
     const isCongested = this.reads.window.isCongested || window.isCongested;
     if (!isCongested && Math.abs(bytes - this.#traffic.bytes) <= quiet.bytesMax)
-      [this.#quietRoundTripMs, this.#quietFlushMs] = [roundTripMs(), highMs];
+      [this.#quietRoundTripMs, this.#quietFlushMs] = [presentMs, highMs];
     this.#traffic = { atMs: nowMs(), bytes };
   }
 

@@ -8,7 +8,8 @@
  *
  * The target includes the delay without load, because distance and slow flushes are not overload. A standing queue would
  * hide that delay. So a full window periodically drains and times one request alone, as BBR does. The periods follow the
- * wall clock, so that windows which share a bottleneck drain together.
+ * wall clock, so that windows which share a bottleneck drain together. If even the smallest window misses the target,
+ * narrowing has not helped, and the present flushes and round trips count as latency until they get shorter.
  *
  * Growth takes round trips, which a burst cannot afford on long links or slow disks. So until a window meets congestion, it
  * starts at what an ordinary link carries during the known latency, and grows faster.
@@ -53,6 +54,10 @@ export class DelayWindow {
   distanceMs = 0;
   /** The duration of a flush without load, if the requests need one. */
   flushMs = 0;
+  /** The steady part of the present flushes and round trips. It is latency only if a narrow window does not shorten it. */
+  steadyMs = 0;
+  /** The least `steadyMs` since the smallest window last failed to meet the target. */
+  #provenLatencyMs = 0;
   #limit = firstLimit;
   #inFlight = 0;
   /** One large request may be in flight beside the window, so that it neither starves nor blocks small ones. */
@@ -91,7 +96,11 @@ export class DelayWindow {
   get targetMs(): number {
     const baseMs = Math.max(this.distanceMs, Math.min(this.#leastMs, this.#earlierLeastMs));
     const extraMs = Math.max(this.#slackMs, Math.min(batching.msMax, batching.factor * baseMs));
-    return this.queueMs + Math.max(baseMs + extraMs, (1 + batching.factor) * this.flushMs);
+    return this.queueMs + Math.max(baseMs + extraMs, (1 + batching.factor) * this.#latencyMs);
+  }
+
+  get #latencyMs(): number {
+    return Math.max(this.flushMs, this.#provenLatencyMs);
   }
 
   /** Whether the load has recently caused more than the target delay. */
@@ -154,6 +163,7 @@ export class DelayWindow {
     const proven = this.#wideLimit > idleLimitMax && change < 0 ? (provenShare * load * targetMs) / delayMs : 0;
     const limit = Math.max(this.#limit + gain * change * cost + share * smallCost, Math.min(this.#limit, proven));
     if (limit < windowBounds.min) this.#slackMs = Math.min(slack.msMax, this.#slackMs + share * (delayMs - targetMs));
+    if (delayMs > targetMs && load - cost <= windowBounds.min) this.#provenLatencyMs = this.steadyMs;
     this.#limit = Math.min(windowBounds.max, Math.max(windowBounds.min, limit));
   }
 
@@ -163,6 +173,7 @@ export class DelayWindow {
     this.#decayedAtMs = nowMs;
     if (this.#probeUntilMs === null) this.#completed *= Math.exp(-elapsedMs / this.targetMs);
     this.#slackMs *= Math.exp(-elapsedMs / slack.decayMs);
+    this.#provenLatencyMs = Math.min(this.#provenLatencyMs, this.steadyMs);
     this.#allowForLatency(isFull);
     if (!isFull) this.#hadRoomAtMs = nowMs;
     if (this.#inFlight === 0 && !isFull) this.#limit = this.limit;
@@ -195,6 +206,6 @@ export class DelayWindow {
     // At worst, the delay grows in proportion to the window.
     const headroom = isFull && this.#delayMs > 0 ? this.targetMs / this.#delayMs : 1;
     const startGain = isCongested ? 1 : Math.max(headroom, this.#wideLimit / idleLimitMax);
-    this.#gain = Math.min(gainMax, Math.max(1, startGain, (2 * flushMs) / this.queueMs));
+    this.#gain = Math.min(gainMax, Math.max(1, startGain, (2 * this.#latencyMs) / this.queueMs));
   }
 }

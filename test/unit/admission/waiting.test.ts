@@ -88,3 +88,16 @@ it('reservations last for the reruns of snapshot transactions on long links', as
     expect(db.stats.retries).toBe(5);
   });
 }, 120_000);
+
+it('a steady load goes on when every flush suddenly takes 250 ms longer', async () => {
+  await simulate({}, async ({ db, cluster, sleep }) => {
+    const [writes, errors] = [[], []];
+    for (let i = 0; i < 360; i++) {
+      if (i === 40) for (const node of cluster.nodes) cluster.slowDisk(node, 250);
+      writes.push(db.set(['k', i], 'x'.repeat(5_000)).catch(({ code }) => errors.push(code)));
+      await sleep(25);
+    }
+    await Promise.all(writes);
+    expect(errors).toEqual([]);
+  });
+});
