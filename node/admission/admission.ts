@@ -1,5 +1,5 @@
 /**
- * Admission control: all work of clients passes one of two gates before it uses links or disks. Reads and writes have a
+ * Admission control: all work of clients passes a gate before it uses links or disks. Reads and writes have a
  * gate each, because quick reads would hide the delay of a saturated disk. Heartbeats, status requests, the queries for
  * lost outcomes and the node's own commits pass no gate.
  */
@@ -23,6 +23,8 @@ export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly trafficBytes: () => number;
   /** The bounds of this node's recent flushes. */
   readonly flushMs: () => Delay;
+  /** The longest flush that another node reports. */
+  readonly peerFlushMs: () => number;
   readonly linkQueueMs: () => number;
   /** Whether the processor, the disk or a link has no capacity left. */
   readonly isSaturated: () => boolean;
@@ -38,6 +40,9 @@ const quiet = { periodMs: 1_000, bytesMax: 4_096 } as const;
 export class Admission {
   readonly reads: Gate;
   readonly writes: Gate;
+  /** For writes that need a slow replica, which would otherwise hold up those of sound groups. */
+  readonly slowWrites: Gate;
+  readonly gates: readonly Gate[];
   readonly accounts = new Set<Account>();
   readonly #options: AdmissionOptions;
   #tickedAtMs: number;
@@ -55,6 +60,8 @@ export class Admission {
     // A read can wait for a lock on another replica, which this node does not see.
     this.reads = new Gate({ ...options, stuckAfterMs: 500 });
     this.writes = new Gate({ ...options, stuckAfterMs: 5_000 });
+    this.slowWrites = new Gate({ ...options, stuckAfterMs: 5_000 });
+    this.gates = [this.reads, this.writes, this.slowWrites];
   }
 
   get isOverloaded(): boolean {
@@ -66,7 +73,7 @@ export class Admission {
   }
 
   get waitingCount(): number {
-    return this.reads.waitingCount + this.writes.waitingCount;
+    return this.reads.waitingCount + this.writes.waitingCount + this.slowWrites.waitingCount;
   }
 
   get tuning(): TunedValue {
@@ -122,6 +129,7 @@ export class Admission {
     window.flushMs = Math.min(this.#quietFlushMs, lowMs);
     this.reads.window.steadyMs = presentMs;
     window.steadyMs = lowMs + presentMs;
+    if (this.slowWrites.isInUse) this.slowWrites.window.flushMs = Math.max(lowMs, this.#options.peerFlushMs());
     if (nowMs() - this.#traffic.atMs < quiet.periodMs) return;
     const bytes = trafficBytes();
     const isCongested = this.reads.window.isCongested || window.isCongested;
@@ -135,9 +143,9 @@ export class Admission {
     this.#measureLatency();
     const bestMs = this.#options.distanceMs();
     const distanceMs = isMuchSlower(this.#quietRoundTripMs, bestMs) ? this.#quietRoundTripMs : bestMs;
-    for (const gate of [this.reads, this.writes]) {
+    for (const gate of this.gates) {
       gate.window.distanceMs = distanceMs;
-      gate.tick(wallMs(), this.#options.linkQueueMs());
+      gate.tick(wallMs(), gate.isInUse ? this.#options.linkQueueMs() : 0);
     }
     const isLate = nowMs() - this.#tickedAtMs > this.#options.tickIntervalMs + intake.lagMsMax;
     this.#intakeShare = Math.min(1, Math.max(intake.shareMin, this.#intakeShare * (isLate ? 0.5 : intake.growth)));

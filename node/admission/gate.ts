@@ -36,8 +36,7 @@ export class Ticket implements Share {
   state: State = 'new';
   startedAtMs = 0;
   slot: Slot | null = null;
-  /** Set while it runs beside the window. */
-  reserve: keyof typeof reserves | null = null;
+  usesReserve = false;
   runningIndex = 0;
 
   constructor(gate: Gate, work: Work, nowMs: number) {
@@ -78,8 +77,8 @@ export interface GateOptions {
 
 /** A tenth of the time after which replicas start a recovery. */
 const queueMs = 100;
-/** Room beside the window: for light clients, and for work that waits for an unhealthy replica. */
-const reserves = { light: 16 * costPerKey, slow: 256 * costPerKey };
+/** Room beside the window, for light clients. */
+const reserveCost = 16 * costPerKey;
 /** A commit needs several iterations of the event loop, so one iteration may take only this fraction of the target. */
 const iterationsPerTarget = 4;
 /** Beyond `total`, only clients that have less than `perClient` waiting may add more. */
@@ -88,7 +87,7 @@ const bytesPerTicket = 1_024;
 
 /** All work of its client would fit the reserve. While commits are slow, even a light client has several in flight. */
 function isLight({ account, cost }: Work): boolean {
-  return account.waiting === 0 && (account.running + 1) * cost <= reserves.light;
+  return account.waiting === 0 && (account.running + 1) * cost <= reserveCost;
 }
 
 export class Gate {
@@ -104,11 +103,15 @@ export class Gate {
   /** The delay of the slower ones of recent requests. */
   #slowMs = 0;
   #waitingBytes = 0;
-  readonly #reservesLeft = { ...reserves };
+  #reserveLeft = reserveCost;
   #isServingDue = false;
 
   constructor(options: GateOptions) {
     this.#options = options;
+  }
+
+  get isInUse(): boolean {
+    return this.#running.length + this.#waiting.size > 0;
   }
 
   get waitingCount(): number {
@@ -133,9 +136,9 @@ export class Gate {
     const hasRoom = this.window.hasRoomFor(cost) || this.window.widenFor(cost, work.deadlineAtMs - ticket.queuedAtMs);
     const isDoubtful = this.window.isHalfFull && work.deadlineAtMs - ticket.queuedAtMs < this.neededMs;
     if (this.#queue.isEmpty && !isDoubtful && hasRoom) this.#run(ticket, ticket.queuedAtMs);
-    else if (isLight(work) && cost <= this.#reservesLeft.light) {
-      ticket.reserve = 'light';
-      this.#reservesLeft.light -= cost;
+    else if (isLight(work) && cost <= this.#reserveLeft) {
+      ticket.usesReserve = true;
+      this.#reserveLeft -= cost;
       this.#run(ticket, ticket.queuedAtMs);
     } else if (this.#waitingBytes >= waitingBytesMax.total && account.waitingBytes >= waitingBytesMax.perClient) {
       ticket.state = 'ended';
@@ -166,15 +169,6 @@ export class Gate {
     this.#end(ticket, null);
   }
 
-  /** The running work waits for an unhealthy replica. In the window, it would hold up the work of healthy groups. */
-  setAside(ticket: Ticket): void {
-    if (ticket.slot === null || ticket.cost > this.#reservesLeft.slow) return;
-    this.window.leave(ticket.slot, null);
-    ticket.slot = null;
-    ticket.reserve = 'slow';
-    this.#reservesLeft.slow -= ticket.cost;
-  }
-
   refuseWaiting(isMeant: (ticket: Ticket) => boolean): void {
     for (const ticket of this.#waiting) {
       if (!isMeant(ticket)) continue;
@@ -190,6 +184,7 @@ export class Gate {
     this.window.advance(nowMs, wallMs, !this.#queue.isEmpty);
     // Otherwise one slow request could keep all with short deadlines from starting.
     if (this.#running.length === 0) this.#slowMs /= 2;
+    if (!this.isInUse && this.#queue.isEmpty) return;
     const stuckBeforeMs = nowMs - this.window.targetMs - this.#options.stuckAfterMs - 2 * linkQueueMs;
     for (const ticket of this.#running.filter(({ startedAtMs }) => startedAtMs <= stuckBeforeMs)) {
       this.#end(ticket, nowMs - ticket.startedAtMs, true);
@@ -202,7 +197,7 @@ export class Gate {
     invariant(ticket.state === 'new' || ticket.state === 'waiting', 'a request is admitted twice', ticket.state);
     ticket.state = 'running';
     ticket.startedAtMs = nowMs;
-    if (ticket.reserve === null) ticket.slot = this.window.enter(ticket.cost);
+    if (!ticket.usesReserve) ticket.slot = this.window.enter(ticket.cost);
     ticket.account.running++;
     ticket.runningIndex = this.#running.push(ticket) - 1;
   }
@@ -216,9 +211,8 @@ export class Gate {
     last.runningIndex = ticket.runningIndex;
     if (last !== ticket) this.#running[last.runningIndex] = last;
     ticket.account.running--;
-    if (delayMs !== null && ticket.reserve !== 'slow')
-      this.#slowMs += (delayMs - this.#slowMs) / (delayMs > this.#slowMs ? 2 : 32);
-    if (ticket.reserve !== null) this.#reservesLeft[ticket.reserve] += ticket.cost;
+    if (delayMs !== null) this.#slowMs += (delayMs - this.#slowMs) / (delayMs > this.#slowMs ? 2 : 32);
+    if (ticket.usesReserve) this.#reserveLeft += ticket.cost;
     if (slot !== null) this.window.leave(slot, delayMs, isAtypical);
     if (!this.#queue.isEmpty) this.#serveSoon();
   }

@@ -49,14 +49,14 @@ export class LoadReport {
   }
 
   get status(): NodeLoad {
-    const { reads, writes, waitingCount, overloadedForMs, isOverloaded } = this.#options.admission;
+    const { gates, waitingCount, overloadedForMs, isOverloaded } = this.#options.admission;
     const { resource, node, peer } = this.#bottleneck;
     return {
       overloadedForMs: Math.round(overloadedForMs),
       waiting: waitingCount,
-      longestWaitMs: Math.round(Math.max(reads.longestWaitMs, writes.longestWaitMs)),
-      delayed: reads.counters.delayed + writes.counters.delayed,
-      refused: reads.counters.refused + writes.counters.refused,
+      longestWaitMs: Math.round(Math.max(...gates.map(({ longestWaitMs }) => longestWaitMs))),
+      delayed: gates.reduce((sum, { counters }) => sum + counters.delayed, 0),
+      refused: gates.reduce((sum, { counters }) => sum + counters.refused, 0),
       bottleneck: isOverloaded ? { resource, node, peer } : null,
       sources: this.#sources,
     };
@@ -94,7 +94,7 @@ export class LoadReport {
       peer: null,
       ms: Math.max(this.#flushMs, this.table.delayMs) - processor.ms,
     };
-    const msMax = 3 * Math.max(admission.reads.window.delayMs, admission.writes.window.delayMs);
+    const msMax = 3 * Math.max(...admission.gates.map(({ window }) => window.delayMs));
     return [disk, ...others].reduce(
       (worst, each) => (each.ms > worst.ms && each.ms <= msMax ? each : worst),
       processor,

@@ -108,9 +108,10 @@ export class CommitWaiting {
       return yieldToReservation(commit);
     }
     ranges.take(commit);
-    if (endsWithoutVote(commit) || !this.#takeCapacity(commit, 'capacity', this.proceed)) return;
-    this.#setAsideIfSlow(commit);
-    start(commit);
+    if (endsWithoutVote(commit)) return;
+    const isSlow = this.#holdsUpSoundGroups(commit);
+    if (isSlow) this.releaseCapacity(commit);
+    if (this.#takeCapacity(commit, 'capacity', this.proceed, isSlow)) start(commit);
   };
 
   resume(commit: PendingCommit, ended: Wait, next: Step = this.proceed): void {
@@ -148,12 +149,14 @@ export class CommitWaiting {
     if (commit.ticket?.state === 'running') this.releaseCapacity(commit);
   }
 
-  #setAsideIfSlow({ ticket, place }: PendingCommit): void {
-    const { topology, outbox } = this.#options;
+  /** Such a commit changes gates only once it has its place in the key queue, so the writes of a key keep their order. */
+  #holdsUpSoundGroups({ ticket, place }: PendingCommit): boolean {
+    const { topology, outbox, admission } = this.#options;
     const { members, replicationFactor } = topology.view;
-    if (ticket?.state !== 'running' || !ticket.gate.window.isCongested || members.length <= replicationFactor) return;
+    if (members.length <= replicationFactor || !admission.writes.window.isHalfFull) return false;
+    if (ticket?.state === 'running' && ticket.gate === admission.slowWrites) return false;
     const isPrompt = (node: string): boolean => outbox.isUp(node) && outbox.distances?.isAvoided(node) !== true;
-    if (groupDown(topology, isPrompt, place.keys) !== null) ticket.gate.setAside(ticket);
+    return groupDown(topology, isPrompt, place.keys) !== null;
   }
 
   /** After a wait for other transactions, too little time is left. Starting would only make the outcome unknown. */
@@ -162,7 +165,7 @@ export class CommitWaiting {
   }
 
   /** Returns true if the commit may go on now. Otherwise it is refused, or `next` is called later. */
-  #takeCapacity(commit: PendingCommit, wait: 'admission' | 'capacity', next: Step): boolean {
+  #takeCapacity(commit: PendingCommit, wait: 'admission' | 'capacity', next: Step, isSlow = false): boolean {
     const { admission, answers, leave } = this.#options;
     const { client, body, place, operations, deadlineAtMs } = commit;
     if (client.account === undefined || commit.ticket?.state === 'running') return true;
@@ -171,7 +174,8 @@ export class CommitWaiting {
       answers.tell(commit, admission.refusal(commit.request, deadlineAtMs));
       leave(commit);
     };
-    const ticket = (isReadOnly(commit) ? admission.reads : admission.writes).enter({
+    const writes = isSlow ? admission.slowWrites : admission.writes;
+    const ticket = (isReadOnly(commit) ? admission.reads : writes).enter({
       account: client.account,
       cost: bytes + costPerKey * (place.keys.length + body.ranges.length),
       bytes,

@@ -101,3 +101,25 @@ it('a steady load goes on when every flush suddenly takes 250 ms longer', async 
     expect(errors).toEqual([]);
   });
 });
+
+it('writes that need one of two slow disks do not delay those of sound groups', async () => {
+  await simulate({ nodes: 7 }, async ({ db, cluster, sleep, now }) => {
+    const slow = ['n1', 'n2'];
+    for (const node of slow) cluster.slowDisk(node, 1_500);
+    const soundMs = [];
+    const write = async (key) => {
+      const beganMs = now();
+      await db.set(key, 'x'.repeat(5_000), { timeoutMs: 60_000 });
+      if (!slow.every((node) => cluster.replicasOf(key).includes(node))) soundMs.push(now() - beganMs);
+    };
+    const writes = [];
+    for (let i = 0; i < 200; i++) {
+      writes.push(write(['k', i]));
+      await sleep(25);
+    }
+    cluster.heal();
+    await Promise.all(writes);
+    expect(soundMs.length).toBeGreaterThan(100);
+    expect(Math.max(...soundMs)).toBeLessThan(100);
+  });
+});
