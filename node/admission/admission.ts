@@ -73,7 +73,11 @@ export class Admission {
   }
 
   get waitingCount(): number {
-    return this.reads.waitingCount + this.writes.waitingCount + this.slowWrites.waitingCount;
+    return this.reads.waitingCount + this.waitingWrites;
+  }
+
+  get waitingWrites(): number {
+    return this.writes.waitingCount + this.slowWrites.waitingCount;
   }
 
   get tuning(): TunedValue {

@@ -249,7 +249,7 @@ export class Commits {
 
   /** Bounds the memory of commits that wait for keys. Admission bounds its own queue. */
   #isFullFor({ account }: Client): boolean {
-    const admitted = this.#pending.size - this.#options.admission.writes.waitingCount;
+    const admitted = this.#pending.size - this.#options.admission.waitingWrites;
     return admitted >= limits.coordinatorTransactionsMax && (account?.commits ?? 0) >= commitsPerClientMin;
   }
 
