@@ -56,7 +56,7 @@ export class DelayWindow {
   flushMs = 0;
   /** The steady part of the present flushes and round trips. It is latency only if a narrow window does not shorten it. */
   steadyMs = 0;
-  /** The least `steadyMs` since the smallest window last failed to meet the target. */
+  /** The least delay or `steadyMs` since the smallest window last failed to meet the target. */
   #provenLatencyMs = 0;
   #limit = firstLimit;
   #inFlight = 0;
@@ -140,10 +140,16 @@ export class DelayWindow {
     if (slot === this.#oversize) this.#oversize = null;
     if (delayMs === null) return;
     if (slot.isProbe) this.#probeUntilMs = null;
-    if (!isAtypical) this.#leastMs = Math.min(this.#leastMs, delayMs);
+    if (!isAtypical) this.#learnLatency(slot, delayMs);
     this.#completed += slot.cost;
     this.#delayMs += (delayMs - this.#delayMs) * Math.min(1 / 4, slot.cost / slot.load);
     this.#adjust(slot, delayMs);
+  }
+
+  #learnLatency({ cost, load }: Slot, delayMs: number): void {
+    this.#leastMs = Math.min(this.#leastMs, delayMs);
+    const isProof = load - cost <= windowBounds.min && delayMs > this.targetMs;
+    this.#provenLatencyMs = Math.min(isProof ? Infinity : this.#provenLatencyMs, this.steadyMs, delayMs);
   }
 
   #adjust({ cost, load }: Slot, delayMs: number): void {
@@ -163,7 +169,6 @@ export class DelayWindow {
     const proven = this.#wideLimit > idleLimitMax && change < 0 ? (provenShare * load * targetMs) / delayMs : 0;
     const limit = Math.max(this.#limit + gain * change * cost + share * smallCost, Math.min(this.#limit, proven));
     if (limit < windowBounds.min) this.#slackMs = Math.min(slack.msMax, this.#slackMs + share * (delayMs - targetMs));
-    if (delayMs > targetMs && load - cost <= windowBounds.min) this.#provenLatencyMs = this.steadyMs;
     this.#limit = Math.min(windowBounds.max, Math.max(windowBounds.min, limit));
   }
 
@@ -173,7 +178,6 @@ export class DelayWindow {
     this.#decayedAtMs = nowMs;
     if (this.#probeUntilMs === null) this.#completed *= Math.exp(-elapsedMs / this.targetMs);
     this.#slackMs *= Math.exp(-elapsedMs / slack.decayMs);
-    this.#provenLatencyMs = Math.min(this.#provenLatencyMs, this.steadyMs);
     this.#allowForLatency(isFull);
     if (!isFull) this.#hadRoomAtMs = nowMs;
     if (this.#inFlight === 0 && !isFull) this.#limit = this.limit;
