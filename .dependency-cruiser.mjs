@@ -254,7 +254,7 @@ room('testing', '^node/testing/index[.]ts$', ...product, 'simulator');
 room('order-entry', '^bench/order-entry/(application|inputs|rows)[.]ts$', ...product);
 room(
   'sim',
-  '^test/sim/(?!planted/|workflows/|gateway/|restored/|schemas/|backup-life/|.*[.]test[.]ts$)',
+  '^test/sim/(?!planted/|workflows/|gateway/|restored/|schemas/|backup-life/|ordinary/|lookups/(runs|scripts)|.*[.]test[.]ts$)',
   ...product,
   'simulator',
   'order-entry',
@@ -263,7 +263,7 @@ room(
 room('backup-scene', '^test/unit/backup/scene[.]ts$', ...product, 'simulator', 'sim', 'testing');
 room(
   'planted',
-  '^test/sim/(planted|workflows|gateway|restored|schemas|backup-life)/(?!.*[.]test[.]ts$)',
+  '^test/sim/(planted|workflows|gateway|restored|schemas|backup-life|lookups)/(?!sightings|.*[.]test[.]ts$)',
   ...product,
   'simulator',
   'sim',
@@ -307,6 +307,9 @@ room(
   'testing',
   'released',
 );
+// The comparison with earlier releases builds its clusters and tables as the benchmarks do.
+const comparing = ['simulator', 'sim', 'released', 'bench', 'bench/simulated-sites'];
+room('ordinary', '^test/sim/ordinary/(?!.*[.]test[.]ts$)', ...product, ...comparing);
 room('test', '^test/(?!sim/|(compat/released|npm)[.]ts$)|^test/sim/.*[.]test[.]ts$', ...Object.keys(rooms));
 
 const own = '^([.]ci|client|node|bench|test)/';

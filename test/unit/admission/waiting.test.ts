@@ -91,7 +91,8 @@ it('reservations last for the reruns of snapshot transactions on long links', as
 
 it('a steady load goes on when every flush suddenly takes 250 ms longer', async () => {
   await simulate({}, async ({ db, cluster, sleep }) => {
-    const [writes, errors] = [[], []];
+    const writes = [];
+    const errors = [];
     for (let i = 0; i < 360; i++) {
       if (i === 40) for (const node of cluster.nodes) cluster.slowDisk(node, 250);
       writes.push(db.set(['k', i], 'x'.repeat(5_000)).catch(({ code }) => errors.push(code)));
