@@ -23,6 +23,8 @@ export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly trafficBytes: () => number;
   /** The bounds of this node's recent flushes. */
   readonly flushMs: () => Delay;
+  /** The time within which half of the other nodes flush. A commit needs them even if this node's disk is quick. */
+  readonly majorityFlushMs: () => number;
   /** The longest flush that another node reports. */
   readonly peerFlushMs: () => number;
   readonly linkQueueMs: () => number;
@@ -132,7 +134,7 @@ export class Admission {
     this.#quietFlushMs = Math.min(this.#quietFlushMs, highMs);
     window.flushMs = Math.min(this.#quietFlushMs, lowMs);
     this.reads.window.steadyMs = presentMs;
-    window.steadyMs = lowMs + presentMs;
+    window.steadyMs = Math.max(lowMs, this.#options.majorityFlushMs()) + presentMs;
     if (this.slowWrites.isInUse) this.slowWrites.window.flushMs = Math.max(lowMs, this.#options.peerFlushMs());
     if (nowMs() - this.#traffic.atMs < quiet.periodMs) return;
     const bytes = trafficBytes();

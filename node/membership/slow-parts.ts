@@ -1,7 +1,8 @@
 /** Finds the slow links and the slow disk of this node, for `dtp status`. */
 import { knobs } from '../../client/wire/knobs.ts';
 import type { SlowPart } from '../../client/wire/transport/delay-report.ts';
-import { isMuchSlower } from '../../client/wire/transport/delay-estimate.ts';
+import { isMuchSlower, nthLeast } from '../../client/wire/transport/delay-estimate.ts';
+import type { Session } from '../../client/wire/transport/session.ts';
 import type { PeerRecords } from './peer-records.ts';
 
 export class SlowParts {
@@ -18,8 +19,18 @@ export class SlowParts {
 
   /** The present round trip within which half of the other nodes answer. It can include a standing queue. */
   get majorityMs(): number {
-    const roundTrips = [...this.#records.values()].flatMap(({ session }) => session?.distance[0] ?? []);
-    return roundTrips.sort((a, b) => a - b)[(roundTrips.length - 1) >> 1] ?? 0;
+    return this.#medianMs(({ distance }) => distance[0]);
+  }
+
+  /** The same for their flushes. */
+  get majorityFlushMs(): number {
+    return this.#medianMs(({ delays }, peer) => delays.get(peer)?.[0] ?? 0);
+  }
+
+  #medianMs(msOf: (session: Session, peer: string) => number): number {
+    const values: number[] = [];
+    this.#records.forEach(({ session }, peer) => session !== null && values.push(msOf(session, peer)));
+    return values.length === 0 ? 0 : nthLeast(values, Math.ceil(values.length / 2));
   }
 
   get status(): SlowPart[] {
