@@ -355,10 +355,10 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     this.#reservation = null;
     // Nodes commit what has listed by DTP, whatever the default of the cluster or of this handle.
     const hasListed = order.ranges.length > 0;
-    if (mayKeepReads(this.#attempts, this.maxAttempts) && isWorthKeeping(order, this.#footprint)) {
+    if (mayKeepReads(this.#attempts, this.maxAttempts) && isWorthKeeping(order, this.#footprint))
       order = { wantsChanges: true, ...order };
-    }
-    const commit = new Commit(this.router, this, order, hasListed ? null : this.#protocol, hasListed || order.reads.length > 0, reservation);
+    const commit =
+      new Commit(this.router, this, order, hasListed ? null : this.#protocol, hasListed || order.reads.length > 0, reservation);
     if (this.#transaction.name === undefined) this.#transaction.sentBy(commit);
     if (what === 'all') this.#footprint.forgetChanged();
     if (what === 'all' && isAnyWatched()) this.#caller.runInAsyncScope(() => this.#footprint.changedKeys.forEach(reportWrite));

@@ -17,12 +17,11 @@ import { messageBundles } from '../messages/bundles.ts';
 import { localChannel, type Channel } from './channel.ts';
 import { checkMessages, decodeFrame, encodeFrame, estimatedBytes } from '../messages/codec.ts';
 import type { Connection, Environment, Timer } from '../environment.ts';
-import { DtpError, isErrorCode } from '../errors.ts';
-import type { ErrorCode } from '../errors.ts';
+import { DtpError, isErrorCode, type ErrorCode } from '../errors.ts';
 import type { Delay } from './delay-estimate.ts';
-import { decodeDelays, decodeStrain, encodeDelays, encodeStrain, noDelays, noStrain, type DelayReport, type Strain } from './delay-report.ts';
-import { Heartbeat } from './heartbeat.ts';
-import type { HeartbeatOptions } from './heartbeat.ts';
+import { decodeDelays, decodeStrain, encodeDelays, encodeStrain, noDelays, noStrain } from './delay-report.ts';
+import type { DelayReport, Strain } from './delay-report.ts';
+import { Heartbeat, type HeartbeatOptions } from './heartbeat.ts';
 import { limits } from '../limits.ts';
 import { livenessDefaults } from './liveness.ts';
 import { addNames, fieldsOf, namesOf } from '../messages/fields.ts';
@@ -401,7 +400,8 @@ export class Session {
     if (lagMs > 0 && this.#options.own !== undefined) pong = addNames(pong, { lagMs });
     const { isUnhealthy = false, strain = noStrain } = this.#options.own ?? {};
     if (isUnhealthy) pong = addNames(pong, { unhealthy: true, strain: encodeStrain(strain) });
-    else if (this.peer.role === 'node' && (strain.busyPercent || strain.uselessPercent)) pong = addNames(pong, { strain: encodeStrain(strain) });
+    else if (this.peer.role === 'node' && (strain.busyPercent || strain.uselessPercent))
+      pong = addNames(pong, { strain: encodeStrain(strain) });
     const delays = this.#options.own?.delays ?? noDelays;
     this.send(delays === this.#sentDelays ? pong : addNames(pong, { delays: encodeDelays(delays) }));
     this.#sentDelays = delays;

@@ -226,8 +226,8 @@ export class Commits {
     const place = isAsking ? placeFor([], body.readKeys) : admitted.place;
     const commit: PendingCommit = {
       client, request, number, epoch, deadlineAtMs: nowMs() + Math.min(deadlineMs, limits.deadlineMsMax), protocolNumber, protocol,
-      wantTurn, turns: returned?.turns ?? 0, runMs: Math.max(returned?.runMs ?? 0, typeof rerunMs === 'number' && rerunMs > 0 ? rerunMs : 0),
-      joined: isAsking ? 'asking' : isJoined ? 'locking' : null,
+      turns: returned?.turns ?? 0, runMs: Math.max(returned?.runMs ?? 0, typeof rerunMs === 'number' && rerunMs > 0 ? rerunMs : 0),
+      wantTurn, joined: isAsking ? 'asking' : isJoined ? 'locking' : null,
       operations: operations !== null && operations.length > 0 ? operations : null,
       isNearby: namesOf(message)['nearby'] === true, wantsChanges: namesOf(message)['changes'] === true,
       wantsResults: operations !== null && namesOf(message)['results'] === true,
