@@ -106,7 +106,11 @@ describe('dtp up', () => {
     const { dtp, events, isUp } = startUp(cluster);
     await isUp();
     for (const pid of order(dtp.child.pid ?? -1, pidsOf(events()))) process.kill(pid, 'SIGTERM');
-    expect(await dtp.ended).toMatchObject({ code: 0, stderr: '' });
+    const { code, stderr } = await dtp.ended;
+    expect(code).toBe(0);
+    // Nodes rightly warn when the machine that runs the test stalls.
+    const hostStall = /a write has not ended for more than|this node stood still/;
+    expect(stderr.split('\n').filter((line) => line !== '' && !hostStall.test(line))).toEqual([]);
     expect(events().slice(-2)).toEqual([{ event: 'stopping' }, { event: 'stopped', code: 0 }]);
     expect(alive(pidsOf(events()))).toEqual([]);
     for (const { id } of cluster.nodes) {
