@@ -1,6 +1,8 @@
 /** The database as a program sees it: `connect`, and what can be done with what it resolves to. */
 import { placeHere } from './failure.ts';
 import type { Key } from './keys/keys.ts';
+import type { TenantSelector } from './keys/tenant.ts';
+import { deleteTenant, erase, wholeTenantOf, type EraseOptions } from './layers/tenants/deletion.ts';
 import {
   refuseOptions, refuseUnknown, settingsOf,
   type ConnectOptions, type OperationOptions, type ReadOptions, type TransactionOptions, type WriteOptions,
@@ -289,7 +291,14 @@ export class Database extends Administration {
   /** Deletes the keys of a range, and resolves to their number. Not atomic: if it fails some may be gone, and the same call goes on. */
   deleteAll(selector: Selector, options?: DeleteAllOptions): Promise<number> {
     if (lookupOf(selector) !== undefined) return deleteFound(this, selector, options);
+    const family = wholeTenantOf(selector);
+    if (family !== undefined) return deleteTenant(this, family, options);
     return deleteAll(this.#router, (fn, each) => this.transaction(fn, each), selector, options);
+  }
+
+  /** Deletes a tenant for good: later writes there reject with `tenant-erased`. Resolves to the number of rows. Repeat it if it fails. */
+  erase(tenant: TenantSelector, options?: EraseOptions): Promise<number> {
+    return erase(this, tenant, options);
   }
 
   /** Every commit in a range, in order and once, whichever nodes fail. Who falls behind by `history.windowMs` gets `history-gone`. */

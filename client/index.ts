@@ -49,6 +49,9 @@ export type { Snapshot, SnapshotOptions } from './ranges/snapshot.ts';
 export type { Change, ChangeBatch, Watch, WatchOptions } from './ranges/watch.ts';
 export type { SetOptions, Written } from './transaction/single.ts';
 export { space } from './keys/space.ts';
+export { tenant } from './keys/tenant.ts';
+export type { SpaceInTenant, Tenant, TenantKey, TenantSelector, TenantSpace, TenantSpaceOptions } from './keys/tenant.ts';
+export type { EraseOptions } from './layers/tenants/deletion.ts';
 export type { MigrationFunction, Migrations, MigrationStep } from './keys/versions.ts';
 export type {
   IndexLookup, KeyedSpace, KeyMaker, Lookup, Parts, SchemaSpaceOptions, Selecting, Space, SpaceOptions, TypedKey,

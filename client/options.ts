@@ -41,9 +41,10 @@ export interface TransactionOptions extends WriteOptions {
   maxAttempts?: number | undefined;
   /**
    * Every attempt reads one consistent state, as `db.snapshot` does. A function that only reads then runs once, without limits on keys
-   * and lists. For `db.transaction`, `db.getMany` and `job.done`; by default false.
+   * and lists. A tenant, such as `org('acme')`, limits the reads to it and to its replica group.
+   * For `db.transaction`, `db.getMany` and `job.done`; by default false.
    */
-  snapshot?: boolean | undefined;
+  snapshot?: boolean | readonly [tenant: readonly unknown[]] | undefined;
 }
 
 export interface ConnectOptions extends LoginOptions {

@@ -77,6 +77,7 @@ const endings: Record<ErrorCode, Ending> = {
   'unique-violation': 'input',
   'index-not-built': 'refused',
   'space-outdated': 'refused',
+  'tenant-erased': 'refused',
   'result-unknown': 'unknown',
   'operand-unsupported': 'input',
   'transaction-too-large': 'input',

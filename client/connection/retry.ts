@@ -1,4 +1,5 @@
 /** When something failed: whether to try again, where, and after what pause. */
+import { inspect } from '../inspect.ts';
 import { readOnlyError, readOnlyMessage } from './read-only.ts';
 import { decodeKey } from '../keys/keys.ts';
 import { doubledMs } from '../wire/backoff.ts';
@@ -48,6 +49,10 @@ export function errorOf(answer: Failed): DtpError {
   if (message === readOnlyMessage) return readOnlyError();
   if (code === 'backup-refused') return new DtpError(code, message, { reason: namesOf(answer)['reason'] });
   const { space, reason, key } = namesOf(answer);
+  if (code === 'change-refused' && reason === 'erased' && typeof key === 'string') {
+    const [tenant] = decodeKey(key);
+    return new DtpError('tenant-erased', `The tenant ${inspect(tenant)} is erased, so nothing was written.`, { tenant });
+  }
   if (code === 'change-refused' && typeof space === 'string' && typeof key === 'string')
     return new DtpError('space-outdated', message, { space, reason, key: decodeKey(key) });
   return isErrorCode(code) ? new DtpError(code, message) : new DtpError('unavailable', `${code}: ${message}`);

@@ -13,8 +13,16 @@ import { decodeValue, encodeValue } from '../wire/values/values.ts';
 export interface RecordedIndex {
   readonly name: string;
   readonly unique: boolean;
+  readonly global?: boolean;
   readonly fingerprint: string;
   readonly source: { readonly code: string; readonly literals: string };
+}
+
+/** A copy of the state key of an index. */
+export interface RecordedState {
+  readonly name: string;
+  readonly version: number;
+  readonly state: unknown;
 }
 
 export interface MigrationProgress {
@@ -31,6 +39,12 @@ export interface SpaceRecord {
   readonly indexes: readonly RecordedIndex[];
   /** The space is a table of the gateway with indexes, so a commit that changes a row must read the table's definition. */
   readonly hasTableIndexes?: boolean;
+  /** The name is that of tenants (tenant-keys.ts), and each of their spaces has its own record. */
+  readonly isTenant?: boolean;
+  /** The space lies in tenants. */
+  readonly isOfTenant?: boolean;
+  /** For a space in tenants, whose lookups must not depend on the replica group of the state keys. */
+  readonly states?: readonly RecordedState[];
   /** Null unless the migration to the version in force is unfinished. */
   readonly migration: MigrationProgress | null;
   /** Only clients read it. */
@@ -50,7 +64,7 @@ export type SpaceRecords = Map<SpaceId, Uint8Array>;
 
 const rowStart = `${featureRange.from}\x02space\0\x02`;
 const rowEnd = '\0\0\x02record\0';
-const indexStart = `${featureRange.from}\x02index\0`;
+export const indexStart = `${featureRange.from}\x02index\0`;
 export const spaceKeyPrefix = reservedKey('space/');
 
 export const spaceIdOf = (name: string): SpaceId => Buffer.from(name).toString('latin1').replaceAll('\0', '\0\xff');
@@ -77,9 +91,6 @@ export function spaceIdOfKey(key: Key): SpaceId | undefined {
   return at < 0 ? undefined : key.slice(at + 1, endOfPart(key, at) - 1);
 }
 
-/** Undefined unless the key belongs to an index. */
-export const spaceIdOfIndex = (key: Key): SpaceId | undefined => (isIndexKey(key) ? spaceIdOfKey(key) : undefined);
-
 /** The key up to the end of its space's name. */
 export function spacePrefixOf(key: Key): Key | undefined {
   const at = startOfName(key);
@@ -87,7 +98,17 @@ export function spacePrefixOf(key: Key): Key | undefined {
 }
 
 export function encodeSpaceRecord(record: SpaceRecord): Uint8Array {
-  const { version, newestRow, indexes, migration, details, hasTableIndexes } = record;
+  const {
+    version,
+    newestRow,
+    indexes,
+    migration,
+    details,
+    hasTableIndexes,
+    isTenant,
+    isOfTenant,
+    states = [],
+  } = record;
   return encodeValue({
     version,
     newestRow,
@@ -95,6 +116,8 @@ export function encodeSpaceRecord(record: SpaceRecord): Uint8Array {
     migration,
     details,
     ...(hasTableIndexes === true && { hasTableIndexes }),
+    ...(isTenant === true && { isTenant }),
+    ...(isOfTenant === true && { isOfTenant, states }),
   });
 }
 

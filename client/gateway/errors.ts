@@ -12,6 +12,7 @@ const ofInput: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'not-supported',
   'operand-unsupported',
   'space-outdated',
+  'tenant-erased',
   'transaction-too-large',
   'unique-violation',
   'value-invalid',

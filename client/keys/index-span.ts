@@ -2,7 +2,7 @@
 import { inspect } from '../inspect.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
-import { isPlainObject, type Index, type IndexBounds } from './indexes.ts';
+import { isPlainObject, type Index, type IndexBounds, type TenantFamily } from './indexes.ts';
 import type { EncodedKey } from './keys.ts';
 import { partTypeAt, type PartType } from './part-types.ts';
 
@@ -40,7 +40,7 @@ const boundNames: Record<keyof IndexBounds, true> = {
 const names = Object.keys(boundNames) as (keyof IndexBounds)[];
 
 /** @throws DtpError `invalid-argument`, `key-unsupported` or `key-too-large`. */
-export function spanOf(index: Index, form: LookupForm, args: readonly unknown[]): IndexSpan {
+export function spanOf(index: Index, form: LookupForm, args: readonly unknown[], family?: TenantFamily): IndexSpan {
   const last = args.at(-1);
   const hasBounds = form !== 'equals' && isBounds(last);
   if (form === 'equals' && args.length === 0) throw invalid(`equals of the ${index.label}`, 'a value', undefined);
@@ -50,9 +50,10 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[])
   const bounds = hasBounds ? last : {};
   refuseUnknown(bounds, boundNames, `the bounds of ${index.label}`);
   const { start, after, end, through, startsWith } = bounds;
-  const encode = (bound: unknown): EncodedKey => index.encode([...parts, bound]);
+  const encode = (bound: unknown): EncodedKey => index.encode([...parts, bound], family);
   // Without a first part, the family is left open.
-  const prefix = parts.length === 0 ? index.encode([]).slice(0, -1) : index.encode(parts);
+  const isOpen = parts.length === 0 && family === undefined;
+  const prefix = isOpen ? index.encode([]).slice(0, -1) : index.encode(parts, family);
   const [lower, upper] = [[prefix], [`${prefix}\xff`]];
   if (start !== undefined) lower.push(encode(start));
   if (after !== undefined) lower.push(`${encode(after)}\xff`);
@@ -60,7 +61,7 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[])
   if (through !== undefined) upper.push(`${encode(through)}\xff`);
   if (startsWith !== undefined) {
     if (typeof startsWith !== 'string') throw invalid('startsWith', 'a string', startsWith);
-    const stem = encode(startsWith).slice(0, parts.length === 0 ? -2 : -1);
+    const stem = encode(startsWith).slice(0, isOpen ? -2 : -1);
     lower.push(stem);
     upper.push(`${stem}\xff`);
   }

@@ -5,18 +5,21 @@
  * "not built".
  */
 import { isEditedSource, isSameSource, type SourceHashes } from './function-source.ts';
-import { isPlainObject, type Index } from './indexes.ts';
+import { isPlainObject, type Index, type TenantFamily } from './indexes.ts';
 import { schemaVersionFor, type SpaceDefinition } from './space.ts';
 
 /** An index as one program defines it. */
 export interface DefinedIndex {
   readonly space: SpaceDefinition;
   readonly index: Index;
+  /** The tenant that a lookup is limited to. */
+  readonly family?: TenantFamily | undefined;
 }
 
 /** The versions from `since` to `version` give every row the same entries, and the index has them. */
 export interface BuiltState {
   readonly unique: boolean;
+  readonly global?: boolean;
   readonly fingerprint: string;
   readonly source: SourceHashes;
   readonly since: number;
@@ -51,7 +54,7 @@ export function mayServe(state: unknown, { space, index }: DefinedIndex): boolea
   const hasSameFunction =
     state.fingerprint === index.fingerprint || versioning?.namesIndex(index.name, state.version) === true;
   const isCovered = schemaVersionFor(space).version >= state.since && keepsSince(state.version);
-  return state.unique === index.isUnique && hasSameFunction && isCovered;
+  return state.unique === index.isUnique && (state.global === true) === index.isGlobal && hasSameFunction && isCovered;
 }
 
 /** Whether the state serves the definition, and was written by the same or a later version. */
@@ -66,5 +69,12 @@ export function builtState(defined: DefinedIndex, before?: unknown): BuiltState 
   if (space.versioning === undefined || index.isOfTable) return index.isUnique;
   const { version } = space.versioning;
   const since = !serves(before, defined) ? version : isBuiltState(before) ? before.since : 1;
-  return { unique: index.isUnique, fingerprint: index.fingerprint, source: index.source, since, version };
+  return {
+    unique: index.isUnique,
+    ...(index.isGlobal && { global: true }),
+    fingerprint: index.fingerprint,
+    source: index.source,
+    since,
+    version,
+  };
 }

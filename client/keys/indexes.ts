@@ -5,9 +5,12 @@
  *   [[index, space], name]                                        present once the index is built
  *
  * Each first part has its own family, so a lookup reads one partition, and the entries of an index still sort by value.
- * The value of an entry is the encoded key of its row, with the row's expiry.
+ * The value of an entry is the encoded key of its row, with the row's expiry. For tenants, see formats/tenant-keys.ts.
  */
 import { types } from 'node:util';
+import { rowPartOf } from '../formats/index-entry.ts';
+import { spaceIdOf } from '../formats/space-record.ts';
+import { mayPointTo, tenantMark } from '../formats/tenant-keys.ts';
 import { inspect } from '../inspect.ts';
 import { invalid } from '../options.ts';
 import { codeAt } from '../wire/code-at.ts';
@@ -47,7 +50,18 @@ export interface IndexBounds {
   startsWith?: string | undefined;
 }
 
+/** Where a space lies: the name of the tenants, and its own name within each. */
+export interface TenantPlace {
+  readonly name: string;
+  readonly space: string;
+}
+
+/** The name of the tenants, and the parts of one's id. */
+export type TenantFamily = readonly PlainPart[];
+
 export interface IndexEntry {
+  /** It is the copy of a tenant's local entry in a global index. */
+  readonly isGlobal?: boolean;
   readonly index: Index;
   readonly key: readonly KeyPart[];
   /** As the index function returned it. */
@@ -66,6 +80,10 @@ export class Index {
   warning: string | undefined;
   /** The text of the application's function. @internal */
   sourceText = '';
+  /** @internal */
+  tenant: TenantPlace | undefined;
+  /** @internal */
+  isGlobal = false;
   readonly #valuesOf: IndexFunction<unknown>;
   #fingerprint: string | undefined;
   #source: SourceHashes | undefined;
@@ -97,8 +115,10 @@ export class Index {
   /** The entries of a row, by encoded key. @throws DtpError `value-invalid`, with the function's error as its cause. */
   entriesOf(row: EncodedKey, rowValue: unknown): Map<EncodedKey, IndexEntry> {
     let returned: ReturnType<IndexFunction<unknown>>;
+    const rowParts = decodeParts(row);
+    const family = this.tenant && (rowParts[0] as TenantFamily);
     try {
-      returned = this.#valuesOf(rowValue, decodeParts(row));
+      returned = this.#valuesOf(rowValue, rowParts);
     } catch (cause) {
       const [key, reason] = [decodeKey(row), messageOf(cause)];
       const message = `Key ${inspect(key)}: the function of the ${this.label} threw: ${reason}`;
@@ -115,20 +135,23 @@ export class Index {
     for (const value of types.isSet(returned) ? returned : [returned]) {
       const parts: unknown[] = Array.isArray(value) ? value : [value];
       if (parts.length === 0 || parts.some((part) => part === undefined || part === null)) continue;
-      const key = this.keyOf(parts, row);
+      const key = this.keyOf(parts, row, family);
       if (!this.isUnique) key.push(Buffer.from(row, 'latin1'));
       entries.set(this.#encode(key, parts, row), { index: this, key, value });
+      if (!this.isGlobal) continue;
+      const copy = [...this.keyOf(parts, row), ...(this.isUnique ? [] : key.slice(-1))];
+      entries.set(this.#encode(copy, parts, row), { index: this, key: copy, value, isGlobal: true });
     }
     return entries;
   }
 
   /** The encoded key of an entry with these parts, without the key of a row. */
-  encode(parts: readonly unknown[]): EncodedKey {
-    return this.#encode(this.keyOf(parts), parts);
+  encode(parts: readonly unknown[], family?: TenantFamily): EncodedKey {
+    return this.#encode(this.keyOf(parts, undefined, family), parts);
   }
 
   /** The start of the keys of all entries with these parts. `row` is for messages. */
-  keyOf(given: readonly unknown[], row?: EncodedKey): KeyPart[] {
+  keyOf(given: readonly unknown[], row?: EncodedKey, family?: TenantFamily): KeyPart[] {
     const parts = given.map((part) => {
       const plain = types.isDate(part) ? part.getTime() : part;
       if (isPlainPart(plain)) return plain;
@@ -137,6 +160,7 @@ export class Index {
         'A part is a string, number, bigint, boolean, Date or Uint8Array; several values of one row go in a Set.';
       throw new DtpError('key-unsupported', message, this.#details(part, row));
     });
+    if (family !== undefined) return [family, tenantMark, (this.tenant as TenantPlace).space, this.name, ...parts];
     return [featureFamily('index', this.space, this.name, ...parts.slice(0, 1)), ...parts.slice(1)];
   }
 
@@ -165,9 +189,6 @@ export class Index {
 }
 
 export const labelOf = (space: string, name: string): string => `index ${inspect(name)} of space ${inspect(space)}`;
-
-/** The tuple encoding of the last part of an entry that is not unique. `encodeKey` would refuse it for a long row key. */
-const rowPartOf = (row: EncodedKey): string => `\x01${row.replaceAll('\0', '\0\xff')}\0`;
 
 /**
  * The key that a program with the opposite `unique` gives this entry, unless that is too long. Both forms exist while a deployment
@@ -221,18 +242,32 @@ export function indexesOf(space: string, by: unknown = {}, unique: unknown = [],
   });
 }
 
+/** @throws DtpError `invalid-argument`. */
+export function placeInTenants(indexes: readonly Index[], tenant: TenantPlace, global: unknown = []): void {
+  const names = indexes.map(({ name }) => name);
+  if (!Array.isArray(global) || !global.every((name) => names.includes(name as string)))
+    throw invalid('global', `an array of names from by (${names.join(', ')})`, global);
+  for (const index of indexes) {
+    index.tenant = tenant;
+    index.isGlobal = global.includes(index.name);
+  }
+}
+
 /**
  * The row that an entry points to, from the decoded value of the entry. Null unless that is a key of the space: the entry's writer
  * may have fewer rights than its reader.
  */
-export function rowKeyIn(space: string, entryValue: unknown): EncodedKey | null {
+export function rowKeyIn(
+  { space, tenant }: { readonly space: string; readonly tenant?: TenantPlace | undefined },
+  entry: EncodedKey,
+  entryValue: unknown,
+): EncodedKey | null {
   if (!types.isUint8Array(entryValue) || entryValue.length > limits.keyBytesMax) return null;
   const row = Buffer.from(entryValue).toString('latin1');
-  const first = isTupleKey(row) ? decodeParts(row)[0] : undefined;
-  return (Array.isArray(first) ? first[0] : first) === space ? row : null;
+  return isTupleKey(row) && mayPointTo(entry, row, spaceIdOf(space), tenant !== undefined) ? row : null;
 }
 
-function isPlainPart(part: unknown): part is PlainPart {
+export function isPlainPart(part: unknown): part is PlainPart {
   if (typeof part === 'number') return !Number.isNaN(part);
   return typeof part === 'string' || typeof part === 'bigint' || typeof part === 'boolean' || types.isUint8Array(part);
 }

@@ -14,7 +14,17 @@ import { Validator, type Migrate, type Schema } from './schema.ts';
 import { StrippedFields } from './stripped-fields.ts';
 import { invalid, refuseUnknown, type OperationOptions } from '../options.ts';
 import { spanOf, type IndexSpan, type LookupForm } from './index-span.ts';
-import { indexesOf, type Index, type IndexBounds, type IndexFunction, type IndexPart } from './indexes.ts';
+import {
+  indexesOf,
+  isPlainPart,
+  placeInTenants,
+  type Index,
+  type IndexBounds,
+  type IndexFunction,
+  type IndexPart,
+  type TenantFamily,
+  type TenantPlace,
+} from './indexes.ts';
 import { firstSchemaVersion, type SchemaVersion } from '../wire/values/schema-version.ts';
 import { convertedRowError, Versioning, type Migrations } from './versions.ts';
 
@@ -51,7 +61,9 @@ export interface IndexLookup<Value, Shape extends Parts = Parts> {
 }
 
 /** `space<User>(...)` cannot infer the names of its indexes, so any name compiles; the properties of the value count as certain. */
-type Lookups<Value, Name extends string, Shape extends Parts> = Readonly<Record<Name, IndexLookup<Value, Shape>>> &
+export type Lookups<Value, Name extends string, Shape extends Parts> = Readonly<
+  Record<Name, IndexLookup<Value, Shape>>
+> &
   (string extends Name ? Readonly<Record<keyof Value & string, IndexLookup<Value, Shape>>> : unknown);
 
 /** The type that `set` accepts for a key. */
@@ -143,11 +155,15 @@ export interface SchemaSpaceOptions<Value, Input, Name extends string = string> 
 export interface LookupDefinition extends IndexSpan {
   readonly space: SpaceDefinition;
   readonly index: Index;
+  /** The tenant whose local entries are read. */
+  readonly family?: TenantFamily | undefined;
 }
 
 /** The metadata attached to every key of a space. */
 export interface SpaceDefinition {
   readonly name: string;
+  /** Set for a space in tenants, whose `name` joins both of these with a slash. */
+  readonly tenant?: TenantPlace | undefined;
   readonly validator: Validator | undefined;
   readonly indexes: readonly Index[];
   /** Undefined for a definition without a version, whose rows have version 1. */
@@ -192,41 +208,84 @@ export function space<Value, Name extends string = string>(
   options: SpaceOptions<Value, Name>,
 ): Space<Value, Value, Name>;
 export function space(name: string, second?: object, third?: object): unknown {
+  return spaceFrom(definitionFrom(name, second, third));
+}
+
+/** Takes the arguments of `space`. */
+export function definitionFrom(name: string, second?: object, third?: object, tenant?: string): SpaceDefinition {
   if (typeof name !== 'string') {
     const message = `The name of a space must be a string, not ${inspect(name)}.`;
     throw new DtpError('invalid-argument', message, { argument: 'name', value: name });
   }
-  const definition = isOptions(second)
-    ? define(name, undefined, second)
-    : define(name, second as Schema | undefined, third);
-  return spaceFrom(definition);
+  const [schema, options = {}] = isOptions(second) ? [undefined, second] : [second as Schema | undefined, third];
+  refuseUnknown(
+    options,
+    tenant === undefined ? optionNames : tenantOptionNames,
+    `the options of space ${inspect(name)}`,
+  );
+  return tenant === undefined
+    ? define(name, schema, options)
+    : define(`${tenant}/${name}`, schema, options, { name: tenant, space: name });
 }
 
 export function spaceFrom(definition: SpaceDefinition): unknown {
-  const { name } = definition;
-  const keysUnder = (first: KeyPart): ((...parts: KeyPart[]) => Parts) => {
-    const make = (...parts: KeyPart[]): Parts => inSpace(definition, [first, ...parts]);
+  const { name, tenant } = definition;
+  const keysUnder = (first: KeyPart, second?: string): ((...parts: KeyPart[]) => Parts) => {
+    const make = (...parts: KeyPart[]): Parts =>
+      inSpace(definition, second === undefined ? [first, ...parts] : [first, second, ...parts]);
     return Object.assign(make, { prefix: (...parts: KeyPart[]) => make(...parts) });
   };
   const keys = keysUnder(name);
+  const common = {
+    all: () => Object.defineProperty(keys(), wholeSpace, { value: true }),
+    from: (key: Key) => {
+      if ((tenant === undefined ? spaceNameOf(key) : tenantSpaceNameOf(key)) !== name)
+        throw invalid('key', `a key of the space ${inspect(name)}`, key);
+      return inSpace(definition, typeof key === 'string' ? [key] : [...key]);
+    },
+    by: lookupsOf(definition),
+    withKey: () => made,
+  };
+  const inTenant = ({ name: tenants, space: own }: TenantPlace, id: PlainPart[]): unknown => {
+    const family = familyOfTenant(tenants, id);
+    // Most calls only make a key.
+    return Object.defineProperty(keysUnder(family, own), 'by', { get: () => lookupsOf(definition, family) });
+  };
+  const made: object =
+    tenant === undefined
+      ? Object.assign(keys, { family: (...parts: PlainPart[]) => keysUnder([name, ...parts]) }, common)
+      : { in: (...id: PlainPart[]) => inTenant(tenant, id), ...common };
+  return made;
+}
+
+function lookupsOf(definition: SpaceDefinition, family?: TenantFamily): object {
   const lookupIn =
     (index: Index, form: LookupForm) =>
     (...args: unknown[]): object => {
-      const value: LookupDefinition = { space: definition, index, ...spanOf(index, form, args) };
-      return Object.defineProperty({ space: name, index: index.name, parts: args }, lookupDefinition, { value });
+      if (definition.tenant !== undefined && family === undefined && !index.isGlobal) {
+        const message = `The ${index.label} is not global. Search one tenant with .in(id).by, or name the index in the option global.`;
+        throw new DtpError('invalid-argument', message, {
+          argument: 'selector',
+          space: index.space,
+          index: index.name,
+        });
+      }
+      const value: LookupDefinition = { space: definition, index, family, ...spanOf(index, form, args, family) };
+      return Object.defineProperty({ space: index.space, index: index.name, parts: args }, lookupDefinition, { value });
     };
   const lookupsIn = (index: Index): object =>
     Object.assign(lookupIn(index, 'either'), { equals: lookupIn(index, 'equals'), range: lookupIn(index, 'range') });
-  return Object.assign(keys, {
-    family: (...parts: PlainPart[]) => keysUnder([name, ...parts]),
-    all: () => Object.defineProperty(keys(), wholeSpace, { value: true }),
-    from: (key: Key) => {
-      if (spaceNameOf(key) !== name) throw invalid('key', `a key of the space ${inspect(name)}`, key);
-      return inSpace(definition, typeof key === 'string' ? [key] : [...key]);
-    },
-    by: Object.fromEntries(definition.indexes.map((index) => [index.name, lookupsIn(index)])),
-    withKey: () => keys,
-  });
+  return Object.fromEntries(definition.indexes.map((index) => [index.name, lookupsIn(index)]));
+}
+
+/** Without an id, the family would be a prefix that grants all tenants. @throws DtpError `invalid-argument`. */
+export function familyOfTenant(name: string, id: readonly PlainPart[]): TenantFamily {
+  if (id.length > 0 && id.every(isPlainPart)) return [name, ...id];
+  throw invalid(
+    'id',
+    `the id of a tenant of ${inspect(name)}, such as a string or a number,`,
+    id.length > 1 ? id : id[0],
+  );
 }
 
 const optionNames: Record<keyof SchemaSpaceOptions<unknown, unknown>, true> = {
@@ -238,6 +297,9 @@ const optionNames: Record<keyof SchemaSpaceOptions<unknown, unknown>, true> = {
   migrations: true,
 };
 
+/** A space in tenants always has a version, so `migrations` takes the place of `migrate`. */
+const tenantOptionNames = { by: true, unique: true, global: true, passKey: true, version: true, migrations: true };
+
 function isOptions(given: unknown): given is object {
   if (typeof given !== 'object' || given === null || '~standard' in given) return false;
   return Object.keys(given).some((name) => Object.hasOwn(optionNames, name));
@@ -246,10 +308,10 @@ function isOptions(given: unknown): given is object {
 function define(
   name: string,
   schema: Schema | undefined,
-  options: SchemaSpaceOptions<unknown, unknown> = {},
+  options: SchemaSpaceOptions<unknown, unknown> & { global?: unknown },
+  tenant?: TenantPlace,
 ): SpaceDefinition {
-  refuseUnknown(options, optionNames, `the options of space ${inspect(name)}`);
-  const { by, unique, passKey, migrate, version, migrations } = options;
+  const { by, unique, passKey, migrate, version = tenant && 1, migrations } = options;
   if (migrate !== undefined && (typeof migrate !== 'function' || schema === undefined))
     throw invalid('migrate', 'a function, in a space with a schema,', migrate);
   const validator = schema === undefined ? undefined : new Validator(name, schema, migrate);
@@ -258,9 +320,10 @@ function define(
   if (migrations !== undefined && version === undefined)
     throw invalid('version', 'a number, in a space with migrations,', version);
   const indexes = indexesOf(name, by, unique, passKey);
+  if (tenant !== undefined) placeInTenants(indexes, tenant, options.global);
   const names = indexes.map((index) => index.name);
   const versioning = version === undefined ? undefined : new Versioning(name, version, migrations, names);
-  return { name, validator, indexes, versioning, stripped: validator && new StrippedFields(validator) };
+  return { name, tenant, validator, indexes, versioning, stripped: validator && new StrippedFields(validator) };
 }
 
 // Registered symbols: a space from the CommonJS copy of the package must work with a database from the ES module, and the reverse.
@@ -274,8 +337,21 @@ export function lookupOf(selector: unknown): LookupDefinition | undefined {
 }
 
 /** A lookup of the entries in a range of keys. The range can start at the entry of one row, even among rows with equal values. */
-export function lookupBetween(space: SpaceDefinition, index: Index, { from, to }: IndexSpan['unlimited']): Lookup {
-  const value: LookupDefinition = { space, index, ...spanOf(index, 'range', []), from, to, unlimited: { from, to } };
+export function lookupBetween(
+  space: SpaceDefinition,
+  index: Index,
+  { from, to }: IndexSpan['unlimited'],
+  family?: TenantFamily,
+): Lookup {
+  const value: LookupDefinition = {
+    space,
+    index,
+    family,
+    ...spanOf(index, 'range', [], family),
+    from,
+    to,
+    unlimited: { from, to },
+  };
   return Object.defineProperty({ space: space.name, index: index.name }, lookupDefinition, { value }) as Lookup;
 }
 
@@ -289,6 +365,12 @@ export function spaceNameOf(key: Key): string | undefined {
   const first: unknown = Array.isArray(key) ? key[0] : key;
   const name: unknown = Array.isArray(first) ? first[0] : first;
   return typeof name === 'string' ? name : undefined;
+}
+
+/** The name of the space of a row, provided that its family is a tenant. */
+export function tenantSpaceNameOf(key: Key): string | undefined {
+  const isShaped = Array.isArray(key) && Array.isArray(key[0]) && key[0].length > 1 && typeof key[1] === 'string';
+  return isShaped ? `${spaceNameOf(key)}/${key[1] as string}` : undefined;
 }
 
 /** Selects the plain keys and the families of a space without its definition, so its rows are read as they are stored. */

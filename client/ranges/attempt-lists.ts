@@ -3,6 +3,7 @@
  * range that was read. With a snapshot, the lists and the point reads use its timestamp instead.
  */
 import type { Obstacle } from '../connection/call.ts';
+import type { SelectedTenant } from '../keys/tenant-selector.ts';
 import type { Footprint } from '../transaction/footprint.ts';
 import type { EncodedKey } from '../keys/keys.ts';
 import { invalid, refuseUnknown } from '../options.ts';
@@ -79,8 +80,8 @@ export class AttemptLists {
   }
 
   /** The snapshot is held until `end`. */
-  async openSnapshot(): Promise<void> {
-    this.snapshot = await AttemptSnapshot.open(this.#lister.router, this.#ask);
+  async openSnapshot(tenant?: SelectedTenant): Promise<void> {
+    this.snapshot = await AttemptSnapshot.open(this.#lister.router, this.#ask, tenant);
     if (this.#over !== null) this.snapshot.close();
   }
 
@@ -101,6 +102,7 @@ export class AttemptLists {
     refuseUnknown(options, rowOptionNames, 'the options of tx.list');
     const selection = select(selector, router.view.partitions);
     const { range, gap, space } = selection;
+    this.snapshot?.requireReadable(range.from, range.to);
     const flags =
       flagsOf(options) |
       (this.#holdsSnapshots ? RangeFlag.hold : 0) |
@@ -120,7 +122,8 @@ export class AttemptLists {
     const entries = [...this.#footprint.entries].filter(({ key, change }) => change !== null && !isInGap(key, gap));
     const own = new OwnChanges(entries, range, options);
     const rowOf =
-      lookup?.decode ?? (warningOfOtherTypes(router, selection, rowDecoder(space)) as EntryList<R>['decode']);
+      lookup?.decode ??
+      (warningOfOtherTypes(router, selection, rowDecoder(space, selection.tenant)) as EntryList<R>['decode']);
     void warnOfFamilies(router, selection);
     const seen = (from: EncodedKey, to: EncodedKey, version = 0): void => {
       if (this.#over !== null) throw this.#over();

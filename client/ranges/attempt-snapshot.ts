@@ -1,10 +1,13 @@
 /** The snapshot that one attempt of a transaction reads, if the transaction has the option `snapshot`. */
 import type { Router } from '../connection/routing.ts';
+import { isIndexKey } from '../formats/space-record.ts';
 import { decodeParts } from '../keys/key-parts.ts';
 import type { EncodedKey } from '../keys/keys.ts';
+import { requireWithin, type SelectedTenant } from '../keys/tenant-selector.ts';
 import { GetCall } from '../transaction/single.ts';
 import { limits } from '../wire/limits.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
+import { isFeatureKey } from '../wire/placement/feature-range.ts';
 import { dueMsOf } from '../wire/values/expiry.ts';
 import { HistoryHold, requestHold } from './history-hold.ts';
 import { present, type Moment } from './instant.ts';
@@ -24,9 +27,13 @@ export class AttemptSnapshot {
   /** The keys that may have expired before the function read them. */
   readonly #expired = new Set<EncodedKey>();
 
-  static async open(router: Router, ask: Ask): Promise<AttemptSnapshot> {
+  static async open(router: Router, ask: Ask, tenant?: SelectedTenant): Promise<AttemptSnapshot> {
     const askedMs = router.nowMs();
-    return new AttemptSnapshot(router, new HistoryHold(router, await requestHold(router, ask, present)), askedMs);
+    return new AttemptSnapshot(
+      router,
+      new HistoryHold(router, await requestHold(router, ask, present, tenant), tenant),
+      askedMs,
+    );
   }
 
   private constructor(router: Router, hold: HistoryHold, askedMs: number) {
@@ -40,8 +47,14 @@ export class AttemptSnapshot {
     return this.#expired.size > 0;
   }
 
+  /** Jobs and workflows read their own rows in order to change them, so the commit validates those reads. */
+  requireReadable(from: EncodedKey, to = from): void {
+    if (!isFeatureKey(from) || isIndexKey(from)) requireWithin(this.#hold.tenant, from, to);
+  }
+
   /** Flat: version, value. An absent key gets the snapshot's timestamp, so that a commit detects any later write of it. */
   async read(ask: Ask, keys: readonly EncodedKey[]): Promise<(Version | Value)[]> {
+    for (const key of keys) this.requireReadable(key);
     const found = await readMany(this.#router, ask, keys, this.moment);
     const absent = { version: this.moment.at, value: null };
     return keys.flatMap((key) => {

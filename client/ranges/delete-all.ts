@@ -5,7 +5,7 @@
  * involves few partitions and one replica group, and a checkpoint rewrites few pages of the table.
  */
 import { decodeParts } from '../keys/key-parts.ts';
-import { encodeKey, type EncodedKey } from '../keys/keys.ts';
+import { encodeKey, type EncodedKey, type Key, type KeyPart } from '../keys/keys.ts';
 import { inSpace } from '../keys/space.ts';
 import { flagOf, invalid, refuseUnknown, type WriteOptions } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
@@ -67,7 +67,7 @@ export async function deleteAll(
   const { dryRun, everything, onProgress, each } = deleteOptionsOf(options);
   if (dryRun) return count(router, selector, { timeoutMs: each.timeoutMs, signal: each.signal });
   const selection = select(selector, router.view.partitions);
-  const { range, gap, space } = selection;
+  const { range, gap, space, tenant } = selection;
   // Also guards the range of all string keys, which an accidentally empty variable would select.
   if (range.from <= encodeKey('') && range.to >= `\x02${endOfKeys}` && !everything) {
     const message =
@@ -85,13 +85,12 @@ export async function deleteAll(
   const pager = new Pager(router, asking(router, each), { range, gap, moment: present, flags: RangeFlag.keysOnly });
   let [deleted, uncertain] = [0, 0];
   const batchKeys = Math.ceil(stepKeysMax / (1 + (space?.indexes.length ?? 0)));
+  const typed = (parts: KeyPart[]): Key => inSpace(space ?? tenant?.spaces.get(parts[1]), parts);
   const deleteSome = async (keys: readonly EncodedKey[]): Promise<void> => {
-    await run((tx) => keys.forEach((key) => tx.delete(inSpace(space, decodeParts(key)))), each).catch(
-      (error: unknown) => {
-        if (error instanceof DtpError && !error.definite) uncertain += keys.length;
-        throw error;
-      },
-    );
+    await run((tx) => keys.forEach((key) => tx.delete(typed(decodeParts(key)))), each).catch((error: unknown) => {
+      if (error instanceof DtpError && !error.definite) uncertain += keys.length;
+      throw error;
+    });
     deleted += keys.length;
     onProgress?.(deleted);
   };

@@ -4,6 +4,7 @@ import { each } from '../wire/messages/flat.ts';
 import { packRows, RowReader, unpackRows } from '../wire/messages/packed-rows.ts';
 import type { Cell, PackedRows } from '../wire/messages/range-messages.ts';
 import type { Version } from '../wire/messages/transaction.ts';
+import type { TenantSpans } from './tenant-spans.ts';
 
 export interface Span {
   readonly from: EncodedKey;
@@ -13,9 +14,12 @@ export interface Span {
 export interface Gap extends Span {
   /** The gap holds keys of the application, which the caller may have no right to read. */
   readonly hasUserKeys: boolean;
+  /** If set, the gap's own span is empty, and the selector excludes all keys outside these spans. */
+  readonly between?: TenantSpans;
 }
 
-export function isInGap(key: EncodedKey, gap: Span | null): boolean {
+export function isInGap(key: EncodedKey, gap: Omit<Gap, 'hasUserKeys'> | null): boolean {
+  if (gap?.between !== undefined) return !gap.between.has(key);
   return gap !== null && key >= gap.from && key < gap.to;
 }
 
@@ -29,7 +33,7 @@ export function partsAround<Range extends Span>(range: Range, gap: Span | null):
   return parts.filter(({ from, to }) => from < to);
 }
 
-export function rowsOutside(rows: PackedRows, gap: Span | null): PackedRows {
+export function rowsOutside(rows: PackedRows, gap: Omit<Gap, 'hasUserKeys'> | null): PackedRows {
   if (gap === null) return rows;
   const reader = new RowReader(rows);
   while (reader.hasRow && !isInGap(reader.key, gap)) reader.advance();

@@ -7,7 +7,7 @@ import { inspect } from '../inspect.ts';
 import { isBuiltState, isConfirmed, type DefinedIndex } from '../keys/index-states.ts';
 import { otherFormOf, rowKeyIn, type Index } from '../keys/indexes.ts';
 import { decodeParts } from '../keys/key-parts.ts';
-import type { EncodedKey } from '../keys/keys.ts';
+import { encodeKey, type EncodedKey } from '../keys/keys.ts';
 import { inSpace } from '../keys/space.ts';
 import { convertedOf, decodeOf } from '../keys/stored.ts';
 import type { OperationOptions } from '../options.ts';
@@ -41,7 +41,7 @@ async function firstMissed(
     const keys = some.map(([entry]) => entry);
     const found = await readMany(router, asking(router, calls), keys, moment);
     const holderOf = (entry: EncodedKey): EncodedKey | null =>
-      rowKeyIn(index.space, decodeOf(index.stateKey, found.get(entry)?.value ?? null));
+      rowKeyIn(index, entry, decodeOf(index.stateKey, found.get(entry)?.value ?? null));
     return some.filter(([entry, row]) => holderOf(entry) !== row);
   };
   const absent = await absentAmong(expected);
@@ -52,7 +52,7 @@ async function firstMissed(
 /** The first of these rows that a lookup with this definition would miss. */
 export function firstMissedOf(
   router: Router,
-  { space, index }: DefinedIndex,
+  { space, index, family }: DefinedIndex,
   { rows, moment }: ScannedPage,
   calls: OperationOptions,
 ): Promise<EncodedKey | undefined> {
@@ -60,7 +60,8 @@ export function firstMissedOf(
   for (const row of rows.filter((each) => !expiresSoon(router, each, moment))) {
     try {
       const value = decodeOf(inSpace(space, decodeParts(row.key)), row.value);
-      for (const entry of index.entriesOf(row.key, value).keys()) expected.push([entry, row.key]);
+      for (const [entry, { isGlobal }] of index.entriesOf(row.key, value))
+        if (family === undefined || isGlobal !== true) expected.push([entry, row.key]);
     } catch {
       // The schema or the index function rejects the value, so the entries that it should have are not known.
     }
@@ -124,7 +125,7 @@ class Coverage {
   async #checkRows(router: Router, defined: DefinedIndex, moment: Moment, start?: EncodedKey): Promise<number> {
     let [after, at, count, bytes] = [start, Math.max(0, moment.at), 0, 0];
     let isLarge = false;
-    for await (const page of scan(router, rowsOfSpace(defined.space.name), {}, { after, moment })) {
+    for await (const page of scan(router, rowsOfSpace(defined.space, defined.family), {}, { after, moment })) {
       const wasLarge = isLarge;
       isLarge = count >= checkedRowsMax || bytes >= checkedBytesMax;
       if (isLarge && !wasLarge && this.needsAllRows) warnOfLongCheck(router, defined);
@@ -148,7 +149,11 @@ class Coverage {
   }
 }
 
-const coverages = new WeakMap<Router, WeakMap<Index, Coverage>>();
+/** By handle, index and tenant. A lookup in a tenant checks only that tenant's rows. */
+const coverages = new WeakMap<Router, WeakMap<Index, Map<string, Coverage>>>();
+/** Forgetting costs only another check. */
+const tenantsMax = 100_000;
+const scopeOf = ({ family }: DefinedIndex): string => (family === undefined ? '' : encodeKey([family]));
 
 /** Without a version, only the rows that go through `migrate` are checked. */
 function mayDiffer({ space }: DefinedIndex, { key, value }: StoredRow): boolean {
@@ -161,7 +166,7 @@ export function isCoverageKnown(router: Router, defined: DefinedIndex, state: un
   const needsCheck =
     space.versioning === undefined ? space.validator?.hasMigrate === true : !isConfirmed(state, defined);
   if (!needsCheck || index.isOfTable) return true;
-  const coverage = coverages.get(router)?.get(index);
+  const coverage = coverages.get(router)?.get(index)?.get(scopeOf(defined));
   return coverage?.isKnownAt(moment) === true && !(coverage.isPartial && needsAllRows(defined, state));
 }
 
@@ -179,10 +184,12 @@ export async function requireCoverage(
   moment: Moment,
 ): Promise<void> {
   if (isCoverageKnown(router, defined, state, moment)) return;
-  const byIndex = coverages.get(router) ?? new WeakMap<Index, Coverage>();
-  const [known, needsAll] = [byIndex.get(defined.index), needsAllRows(defined, state)];
+  const byIndex = coverages.get(router) ?? new WeakMap<Index, Map<string, Coverage>>();
+  const byTenant = byIndex.get(defined.index) ?? new Map<string, Coverage>();
+  if (byTenant.size === tenantsMax) byTenant.clear();
+  const [known, needsAll] = [byTenant.get(scopeOf(defined)), needsAllRows(defined, state)];
   const coverage = known === undefined || (needsAll && !known.needsAllRows) ? new Coverage(needsAll) : known;
-  coverages.set(router, byIndex.set(defined.index, coverage));
+  coverages.set(router, byIndex.set(defined.index, byTenant.set(scopeOf(defined), coverage)));
   if (!coverage.isKnownAt(moment)) await coverage.require(router, defined, moment);
   if (!coverage.isPartial || !needsAll) return;
   const { label, space, name } = defined.index;

@@ -11,6 +11,7 @@ import { encodeKey } from '../keys/keys.ts';
 import { schemaVersionFor } from '../keys/space.ts';
 import { decodeOf } from '../keys/stored.ts';
 import type { OperationOptions } from '../options.ts';
+import { knownStored, readCopy, type Stored } from '../schemas/records.ts';
 import { DtpError } from '../wire/errors.ts';
 import { NEWEST, RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
@@ -19,8 +20,7 @@ import { present, type Moment } from './instant.ts';
 import { asking } from './page-call.ts';
 import { Pager } from './pages.ts';
 import { readAt } from './point-read.ts';
-import { rowsOfSpace } from './scan.ts';
-import { select } from './selector.ts';
+import { rowsOfSpace, selectionOf, type Scanned } from './scan.ts';
 
 /** Released clients have the same constant. */
 const trustMs = 1_000;
@@ -36,19 +36,39 @@ export interface Trust {
   readonly value: Value;
   readonly state: unknown;
   readonly untilMs: number;
+  /** The schema version in force, if the state is from the record of a space in tenants. */
+  readonly inForce?: number;
 }
 
 /** By handle for the present, and by moment for a snapshot, whose answer cannot change. */
 const trusted = new WeakMap<Router | Moment, WeakMap<Index, Trust>>();
 
-function heldTrust(router: Router, index: Index, moment: Moment): Trust | undefined {
+/** The states of a space in tenants are copied to its record, which every replica group has. */
+function trustInRecord({ record, version, askedMs }: Stored, { name }: Index): Trust {
+  const copy = record.states?.find((each) => each.name === name);
+  // After a restore, the copy has a version of another timeline.
+  const since = Math.min(version, copy?.version ?? 0);
+  return { version: since, value: null, state: copy?.state, untilMs: askedMs + trustMs, inForce: record.version };
+}
+
+/** The present state also holds for the past since it was written. */
+function holdsAt(trust: Trust, defined: DefinedIndex, { at, isDate }: Moment): boolean {
+  return serves(trust.state, defined) && (at === NEWEST || (isDate !== true && trust.version <= at));
+}
+
+function heldTrust(router: Router, defined: DefinedIndex, moment: Moment): Trust | undefined {
+  const { index } = defined;
+  const stored = defined.family && knownStored(router, index.space);
+  const copy = stored && trustInRecord(stored, index);
+  if (copy !== undefined && router.nowMs() < copy.untilMs && holdsAt(copy, defined, moment)) return copy;
+  if (defined.family !== undefined && moment.at === NEWEST) return undefined;
   const trust = trusted.get(moment.at === NEWEST ? router : moment)?.get(index);
   return trust !== undefined && router.nowMs() < trust.untilMs ? trust : undefined;
 }
 
 /** The result of `requireBuilt`, if that needs no request. */
 export function knownTrust(router: Router, defined: DefinedIndex, moment: Moment): Trust | undefined {
-  const trust = heldTrust(router, defined.index, moment);
+  const trust = heldTrust(router, defined, moment);
   return trust !== undefined && isCoverageKnown(router, defined, trust.state, moment) ? trust : undefined;
 }
 
@@ -63,10 +83,10 @@ export async function requireBuilt(
   moment: Moment,
   options: OperationOptions,
 ): Promise<Trust | null> {
-  const { index } = defined;
-  let trust = heldTrust(router, index, moment) ?? (await readTrust(router, defined, moment, options));
+  let trust = heldTrust(router, defined, moment) ?? (await readTrust(router, defined, moment, options));
   if (trust === null) {
-    if ((await contentOfSpace(router, index.space, moment, options)) === 'empty') return null;
+    if ((await contentOfSpace(router, rowsOfSpace(defined.space, defined.family), moment, options)) === 'empty')
+      return null;
     // The first write to an empty space marks its indexes as built, and may have happened between these reads.
     trust = await readState(router, defined, moment, options);
     if (!serves(trust.state, defined)) throw notBuilt(defined, trust.state, moment);
@@ -110,6 +130,10 @@ async function readState(
 ): Promise<Trust> {
   const { index } = defined;
   const isPresent = moment.at === NEWEST;
+  if (defined.family !== undefined && (isPresent || moment.staleMs === undefined)) {
+    const copy = trustInRecord(await readCopy(router, index.space, options), index);
+    if (isPresent || copy.inForce === 0 || holdsAt(copy, defined, moment)) return copy;
+  }
   const untilMs = isPresent ? router.nowMs() + (index.isOfTable ? tableTrustMs : trustMs) : Infinity;
   const { version, value } = await readAt(router, encodeKey(index.stateKey), moment, options);
   const trust = { version, value, state: decodeOf(index.stateKey, value), untilMs };
@@ -154,17 +178,17 @@ function reasonOf({ space, index }: DefinedIndex, state: unknown): [reason: stri
   return [`is not built for version ${version} yet`, `db.migrate(space) builds it.${hint}`];
 }
 
-/** `forbidden` if the caller may not read the whole space, including its families. */
+/** `forbidden` if the caller may not read all of these rows. */
 export async function contentOfSpace(
   router: Router,
-  name: string,
+  rows: readonly Scanned[],
   moment: Moment,
   options: OperationOptions,
 ): Promise<'empty' | 'rows' | 'forbidden'> {
   try {
-    for (const selector of rowsOfSpace(name)) {
-      const { range } = select(selector, router.view.partitions);
-      const pager = new Pager(router, asking(router, options), { range, moment, flags: RangeFlag.keysOnly });
+    for (const selector of rows) {
+      const { range, gap } = selectionOf(selector, router.view.partitions);
+      const pager = new Pager(router, asking(router, options), { range, gap, moment, flags: RangeFlag.keysOnly });
       while (!pager.isDone) if ((await pager.next(1)).count > 0) return 'rows';
     }
     return 'empty';

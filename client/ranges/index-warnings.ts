@@ -168,7 +168,10 @@ const advice =
 /** Call it after the first page of a lookup of current data. It resolves at once unless the page is empty, and never rejects. */
 export async function checkLookup(router: Router, lookup: LookupDefinition, isEmpty: boolean): Promise<void> {
   const used = noteUse(router, lookup.index);
-  const sampling = used?.coverage.runIfDue(router, () => findUncovered(router, lookup, used));
+  // A space in tenants has had a version in force since before its first row.
+  const sampling = lookup.space.tenant
+    ? undefined
+    : used?.coverage.runIfDue(router, () => findUncovered(router, lookup, used));
   if (!isEmpty) return;
   if (lookup.boundType !== undefined) await used?.boundType.runIfDue(router, () => findOtherType(router, lookup));
   await sampling;

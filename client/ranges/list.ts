@@ -68,7 +68,7 @@ export class Listing<R = Row> extends Rows<R> {
       moment: withStaleMs(router, moment, options, fixed),
       flags,
     });
-    const row = warningOfOtherTypes(router, selection, rowDecoder(space));
+    const row = warningOfOtherTypes(router, selection, rowDecoder(space, selection.tenant));
     let isFirst = selection.bareFamily !== null && place === null;
     const firstPage = async (limit: number): Promise<Page> => {
       isFirst = false;
@@ -141,7 +141,8 @@ export async function count(
     range: selection.range,
     gap: selection.gap,
     moment,
-    flags: RangeFlag.keysOnly | RangeFlag.countOnly,
+    // Across tenants, only the keys tell which rows are selected.
+    flags: RangeFlag.keysOnly | (selection.gap?.between === undefined ? RangeFlag.countOnly : 0),
   });
   let keys = 0;
   while (!pager.isDone && (keys === 0 || goesOn?.(keys) !== false))

@@ -55,7 +55,7 @@ export async function missingEntryOf(
 ): Promise<EncodedKey | undefined> {
   const own = hasOwnForm(index, entry, row) ? undefined : otherFormOf(entry, row);
   if (own === undefined) return undefined;
-  return rowKeyIn(index.space, decodeOf(index.stateKey, (await read(own)).value)) === row ? undefined : own;
+  return rowKeyIn(index, own, decodeOf(index.stateKey, (await read(own)).value)) === row ? undefined : own;
 }
 
 /**
@@ -134,7 +134,7 @@ export function lookupSource(
     const [stored, isExact, space] = [byKey(rowsAt), mustMatch(lookup, trust), spaceIdOf(lookup.space.name)];
     const pointers: { entry: EncodedKey; entryVersion: Version | undefined; key: EncodedKey }[] = [];
     for (const reader = new RowReader(rows); reader.hasRow; reader.advance()) {
-      const key = rowKeyAt(reader, space);
+      const key = rowKeyAt(reader, space, lookup.space.tenant !== undefined);
       const upTo = isExact && reader.bareCell === 0 ? Infinity : reader.version;
       if (key !== null) pointers.push({ entry: reader.key, entryVersion: isPoint === true ? undefined : upTo, key });
     }

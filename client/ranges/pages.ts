@@ -11,6 +11,7 @@ import { isInGap, partsAround, rowsOutside, type Gap } from './gap.ts';
 import type { Moment } from './instant.ts';
 import type { Ask, Page, PageRequest, Route } from './page-call.ts';
 import { isEmpty } from './selector.ts';
+import type { TenantSpans } from './tenant-spans.ts';
 
 export interface Scan {
   readonly range: KeyRange;
@@ -28,6 +29,9 @@ export interface Scan {
 
 /** A node's current read timestamp may lag its clock by about half of this. */
 export const presentLagMs = 100;
+
+/** A short list across tenants would otherwise take several requests for each small tenant that has none of its rows. */
+const searchRowsMin = 200;
 
 export class Pager {
   readonly #ask: Ask;
@@ -72,7 +76,9 @@ export class Pager {
     if (isPresent) this.#presentAskedMs = this.#router.nowMs() - (this.moment.staleMs ?? 0);
     const page = await (gap === null || this.#isEmpty
       ? this.#ask(this.#question(this.#rest, this.#isEmpty ? 0 : limit, this.#triesPoint ? RangeFlag.uniqueEntry : 0))
-      : this.#pageAround(gap, limit));
+      : gap.between === undefined
+        ? this.#pageAround(gap, limit)
+        : this.#pageInTenants(gap, gap.between, limit));
     this.#triesPoint = false;
     if (page.isPoint === true) return page;
     if (!isPresent && this.#mayHaveExpired(page)) {
@@ -140,6 +146,27 @@ export class Pager {
     const next = skips ? gap[this.#isReverse ? 'from' : 'to'] : page.next;
     const { at, line, count, holdMs } = page;
     return { at, line, count, holdMs, rows: rowsOutside(page.rows, gap), next };
+  }
+
+  /**
+   * A page of the whole range passes many small tenants at once. Where it ends within a tenant, that tenant's replicas are asked for
+   * the span alone, and its other keys are skipped. So a tenant of any size wastes one page at most.
+   */
+  async #pageInTenants(gap: Gap, spans: TenantSpans, limit: number): Promise<Page> {
+    const [rest, isReverse] = [this.#rest, this.#isReverse];
+    // The timestamp of the first page must cover all tenants.
+    const span = this.firstAt === null ? undefined : spans.spanAt(isReverse ? rest.to : rest.from, isReverse);
+    const own =
+      span &&
+      restOf(restOf(keyRange(span.from, span.to, this.#router.view.partitions), rest.from, false), rest.to, true);
+    const isNarrow = own !== undefined && !isEmpty(own) && own.first >= rest.first && own.end <= rest.end;
+    const page = await this.#ask(
+      isNarrow ? this.#question(own, limit) : this.#question(rest, limit && Math.max(limit, searchRowsMin)),
+    );
+    const end = page.next ?? (isNarrow ? own[isReverse ? 'from' : 'to'] : null);
+    const rows = rowsOutside(page.rows, gap);
+    const { at, line, holdMs } = page;
+    return { at, line, holdMs, rows, count: summaryOf(rows).count, next: end && spans.skip(end, isReverse) };
   }
 
   #question({ from, to, first, end }: KeyRange, limit: number, moreFlags = 0): PageRequest {

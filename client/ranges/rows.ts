@@ -1,6 +1,7 @@
 /** The public row iterator. It is not a generator, which would cost several promises per row. */
 import { KeyDecoder } from '../keys/key-parts.ts';
 import type { EncodedKey, KeyPart } from '../keys/keys.ts';
+import type { SelectedTenant } from '../keys/tenant-selector.ts';
 import { boundedInteger, flagOf, invalid } from '../options.ts';
 import { inSpace, valueStored, type SpaceDefinition } from '../keys/space.ts';
 import { withRowVersion } from '../keys/row-version.ts';
@@ -74,12 +75,14 @@ export function flagsOf({ reverse, keysOnly }: RowOptions): number {
 /** Decodes the reader's current row. */
 export type RowDecoder = (reader: RowReader) => Row;
 
-/** Creates the decoder for one list or watch. Its rows belong to `space`, if given. */
-export function rowDecoder(space: SpaceDefinition | undefined): RowDecoder {
+/** Creates the decoder for one list or watch. Its rows belong to `common` if that is given, or to the spaces of `tenant`. */
+export function rowDecoder(common: SpaceDefinition | undefined, tenant?: SelectedTenant): RowDecoder {
   const keys = new KeyDecoder();
   const pool = new BytePool();
   return ({ key: encoded, version, bareCell: dueMs, values, valueAt, valueEnd }) => {
-    const key = inSpace(space, keys.decode(encoded));
+    const parts = keys.decode(encoded);
+    const space = common ?? tenant?.spaces.get(parts[1]);
+    const key = inSpace(space, parts);
     try {
       const start = dueMs ? valueAt + expiryBytes : valueAt;
       const hasValue = values !== null && typeof dueMs === 'number';

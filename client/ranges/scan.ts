@@ -1,19 +1,23 @@
 /** Reads all rows of a space, or all entries of an index, for work that may take longer than the nodes keep history. */
 import type { Router } from '../connection/routing.ts';
+import { tenantMark } from '../formats/tenant-keys.ts';
 import { featureFamily } from '../keys/feature-keys.ts';
+import type { TenantFamily } from '../keys/indexes.ts';
 import type { EncodedKey } from '../keys/keys.ts';
+import type { SpaceDefinition } from '../keys/space.ts';
 import type { OperationOptions } from '../options.ts';
 import { limits } from '../wire/limits.ts';
 import { each } from '../wire/messages/flat.ts';
 import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Version } from '../wire/messages/transaction.ts';
-import { keyBehind } from '../wire/placement/key-range.ts';
+import { keyBehind, keyRange } from '../wire/placement/key-range.ts';
 import { withFixedExpiry } from '../wire/values/expiry.ts';
 import { present, type Moment } from './instant.ts';
 import { asking } from './page-call.ts';
 import { Pager, restOf } from './pages.ts';
-import { isEmpty, select, type Selector } from './selector.ts';
+import { gapBetween, isEmpty, select, type Selection, type Selector } from './selector.ts';
+import { TenantSpans } from './tenant-spans.ts';
 
 export interface StoredRow {
   readonly key: EncodedKey;
@@ -39,27 +43,51 @@ export interface ScanOptions {
 
 const noValue = new Uint8Array(0);
 
-/** The plain keys of a space and its families, in the order of their keys. */
-export const rowsOfSpace = (space: string): Selector[] => [[space], { startsWith: [[space]] }];
+export type Scanned = Selector | TenantSpans;
+export type PlacedSpace = Pick<SpaceDefinition, 'name' | 'tenant'>;
+
+/** The plain keys of a space and its families, or its rows in all tenants or in one. */
+export function rowsOfSpace({ name, tenant }: PlacedSpace, family?: TenantFamily): Scanned[] {
+  if (tenant === undefined) return [[name], { startsWith: [[name]] }];
+  return [family === undefined ? new TenantSpans(tenant.name, [[tenant.space]]) : [family, tenant.space]];
+}
+
+/** With the local entries of all tenants. */
+export function entriesOfIndexes({ name: space, tenant }: PlacedSpace, names: readonly string[]): Scanned[] {
+  const shared = names.map((name) => entriesOfIndex(space, name));
+  if (tenant === undefined || names.length === 0) return shared;
+  return [
+    ...shared,
+    new TenantSpans(
+      tenant.name,
+      names.map((name) => [tenantMark, tenant.space, name]),
+    ),
+  ];
+}
+
+export function selectionOf(scanned: Scanned, partitions: number): Pick<Selection, 'range' | 'gap'> {
+  if (!(scanned instanceof TenantSpans)) return select(scanned, partitions);
+  return { range: keyRange(scanned.from, scanned.to, partitions), gap: gapBetween(scanned) };
+}
 
 export const entriesOfIndex = (space: string, name: string): Selector => ({
   startsWith: [featureFamily('index', space, name)],
 });
 
-/** The next page is requested while the caller works on one. Precondition: the selectors are in the order of their keys. */
+/** The next page is requested while the caller works on one. All keys come in order, so one cursor serves all selectors. */
 export async function* scan(
   router: Router,
-  selectors: readonly Selector[],
+  selectors: readonly Scanned[],
   calls: OperationOptions,
   { after, moment = present, keysOnly = false }: ScanOptions = {},
 ): AsyncGenerator<ScannedPage, void> {
-  for (const selector of selectors) {
-    const whole = select(selector, router.view.partitions).range;
+  const selections = selectors.map((selector) => selectionOf(selector, router.view.partitions));
+  for (const { range: whole, gap } of selections.sort((a, b) => (a.range.from < b.range.from ? -1 : 1))) {
     const range = after === undefined ? whole : restOf(whole, keyBehind(after), false);
     if (isEmpty(range)) continue;
     const flags = keysOnly ? RangeFlag.keysOnly : 0;
     // A scan that yields to commits would also yield to those of its own caller.
-    const pager = new Pager(router, asking(router, calls), { range, moment, flags, isUrgent: true });
+    const pager = new Pager(router, asking(router, calls), { range, gap, moment, flags, isUrgent: true });
     const read = async (): Promise<ScannedPage> => {
       pager.moment = moment;
       const packed = unpackRows((await pager.next(limits.pageRowsMax)).rows);

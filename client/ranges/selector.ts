@@ -2,6 +2,7 @@
 import { types } from 'node:util';
 import { inspect } from '../inspect.ts';
 import { encodeKey, type EncodedKey, type Key, type KeyPart } from '../keys/keys.ts';
+import { tenantOf, type SelectedTenant } from '../keys/tenant-selector.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import {
   isWholeSpace,
@@ -18,6 +19,7 @@ import { DtpError } from '../wire/errors.ts';
 import { featureRange } from '../wire/placement/feature-range.ts';
 import { endOfKeys, keyBehind, keyRange, type KeyRange } from '../wire/placement/key-range.ts';
 import { partsAround, type Gap } from './gap.ts';
+import { TenantSpans } from './tenant-spans.ts';
 
 /** A space or a family. It is called without parts. */
 type Maker<K> = (...parts: never[]) => K;
@@ -65,6 +67,8 @@ export interface Selection {
   readonly bounds: readonly (readonly [side: 'lower' | 'upper', key: EncodedKey])[];
   /** If the selector is a lookup, the range is that of its index entries. */
   readonly lookup?: LookupDefinition;
+  /** Set if the selector is a whole tenant. */
+  readonly tenant?: SelectedTenant | undefined;
 }
 
 type Span = [from: EncodedKey, to: EncodedKey];
@@ -119,7 +123,13 @@ export function select(selector: Selector, partitions: number, share?: Share): S
   const space = spaceOf(typed[0]);
   const name = space?.name ?? (isWhole ? spaceNameOf((isWholeSpace(prefix) ? prefix : startsWith) as Key) : undefined);
   let gap = featureGap;
-  if (name !== undefined) {
+  const tenant = tenantOf(prefix) ?? tenantOf(startsWith);
+  if (tenant !== undefined) narrow([`${tenant.encoded}\x02`, `${tenant.encoded}\xff`]);
+  if (space?.tenant !== undefined) {
+    refuseMixed(selector, typed, isWhole);
+    if (isWhole) gap = gapBetween(new TenantSpans(space.tenant.name, [[space.tenant.space]]));
+    narrow(isWhole ? beginningWith([[space.tenant.name]]) : spanInTenant(selector, typed));
+  } else if (name !== undefined) {
     if (space !== undefined) refuseMixed(selector, typed, isWhole);
     const [plain, families] = [below([name]), beginningWith([[name]])];
     const first = typed[0]?.[0] as KeyPart;
@@ -136,10 +146,12 @@ export function select(selector: Selector, partitions: number, share?: Share): S
   const isBare = !isWhole && given.length === 1 && prefix?.length === 1 && prefix[0] === space?.name;
   return {
     range: share === undefined ? range : shareOf(range, share, partitions),
-    gap: parts.length === 2 ? gap : null,
+    gap: parts.length === 2 || gap.between !== undefined ? gap : null,
+    tenant,
     space,
     spaceWithoutFamilies: isBare ? (space?.name ?? null) : null,
-    bareFamily: given.length === 1 && prefix?.length === 1 && Array.isArray(prefix[0]) ? prefix[0] : null,
+    bareFamily:
+      tenant === undefined && given.length === 1 && prefix?.length === 1 && Array.isArray(prefix[0]) ? prefix[0] : null,
     bounds,
   };
 }
@@ -171,6 +183,16 @@ function refuseMixed(selector: Selector, typed: readonly (readonly KeyPart[])[],
   throw new DtpError('invalid-argument', message, { argument: 'selector', value: selector });
 }
 
+function spanInTenant(selector: Selector, typed: readonly Parts[]): Span {
+  const [span, ...others] = typed.map((key) => below(key.slice(0, 2))) as [Span, ...Span[]];
+  if (others.every(([from]) => from === span[0])) return span;
+  const message =
+    'selector: the keys are in different tenants. For a range across tenants, use { prefix: space.all, start, end }.';
+  throw new DtpError('invalid-argument', message, { argument: 'selector', value: selector });
+}
+
+export const gapBetween = (between: TenantSpans): Gap => ({ from: '', to: '', hasUserKeys: false, between });
+
 export function isEmpty({ from, to, first, end }: KeyRange): boolean {
   return from >= to || first >= end;
 }
@@ -178,6 +200,7 @@ export function isEmpty({ from, to, first, end }: KeyRange): boolean {
 function conditionsOf(selector: Selector): Conditions<Key> {
   if (Array.isArray(selector) || typeof selector === 'function') return { prefix: selector };
   if (typeof selector !== 'object' || selector === null) throw invalid('selector', selectors, selector);
+  if ('in' in selector) throw invalid('selector', 'space.in(id) for one tenant, or space.all for all,', selector);
   refuseUnknown(selector, conditionNames, 'selector');
   return selector as Conditions<Key>;
 }

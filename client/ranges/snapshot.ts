@@ -1,8 +1,10 @@
 /**
- * A read-only view of the whole database at one timestamp. Its hold on the nodes' history is renewed until it is
+ * A read-only view of the database, or of one tenant, at one timestamp. Its hold on the nodes' history is renewed until it is
  * closed.
  */
 import { encodeKey, type Key } from '../keys/keys.ts';
+import { requireTenant, requireWithin, type SelectedTenant } from '../keys/tenant-selector.ts';
+import type { TenantSelector } from '../keys/tenant.ts';
 import { checkOperationOptions, invalid, refuseUnknown, type OperationOptions } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
 import { decodeOf } from '../keys/stored.ts';
@@ -15,21 +17,28 @@ import { count, Listing, type CountOptions, type ListOptions } from './list.ts';
 import { asking, type Page } from './page-call.ts';
 import { readMany } from './read-many.ts';
 import type { Row } from './rows.ts';
-import type { Selector, TypedSelector } from './selector.ts';
+import { select, type Selector, type TypedSelector } from './selector.ts';
 import { hasKey, readAt } from './point-read.ts';
 
 export interface SnapshotOptions extends OperationOptions {
   /** The read timestamp. Default: now. */
   at?: ReadTimestamp | undefined;
+  /** Limits the snapshot to this tenant, so that it needs only one replica group. Default: the whole database. */
+  tenant?: TenantSelector | undefined;
 }
 
 type Timeless<Options> = Omit<Options, 'at' | 'staleMs'>;
 
-const optionNames: Record<keyof SnapshotOptions, true> = { at: true, timeoutMs: true, signal: true };
+const optionNames: Record<keyof SnapshotOptions, true> = { at: true, tenant: true, timeoutMs: true, signal: true };
 
 export async function openSnapshot(router: Router, options: SnapshotOptions = {}): Promise<Snapshot> {
   refuseUnknown(options, optionNames, 'the options of snapshot');
-  return new Snapshot(router, await requestHold(router, asking(router, options), momentOf('at', options.at)));
+  const tenant = options.tenant === undefined ? undefined : requireTenant('tenant', options.tenant);
+  return new Snapshot(
+    router,
+    await requestHold(router, asking(router, options), momentOf('at', options.at), tenant),
+    tenant,
+  );
 }
 
 /**
@@ -45,11 +54,11 @@ export class Snapshot {
   readonly #hold: HistoryHold;
 
   /** Created by `db.snapshot`. */
-  constructor(router: Router, page: Page) {
+  constructor(router: Router, page: Page, tenant?: SelectedTenant) {
     this.at = page.at;
     this.time = new Date(router.wallMsAt(page.at));
     this.#router = router;
-    this.#hold = new HistoryHold(router, page);
+    this.#hold = new HistoryHold(router, page, tenant);
   }
 
   /** The key's value at the snapshot's timestamp, or `undefined` if it was absent. */
@@ -72,7 +81,7 @@ export class Snapshot {
     if (keys.length === 0) return [];
     checkOperationOptions(options);
     // The caller may change its array before the answer arrives.
-    const wanted = keys.map((key: Key) => ({ key, encoded: encodeKey(key) }));
+    const wanted = keys.map((key: Key) => ({ key, encoded: this.#encode(key) }));
     const encodedKeys = wanted.map(({ encoded }) => encoded);
     const found = await readMany(this.#router, asking(this.#router, options), encodedKeys, this.#momentFor(options));
     return wanted.map(({ key, encoded }) => decodeOf(key, found.get(encoded)?.value ?? null));
@@ -84,12 +93,13 @@ export class Snapshot {
   entry<T = unknown>(key: Key, options?: OperationOptions): Promise<VersionedValue<T> | undefined>;
   async entry(key: Key, options: OperationOptions = {}): Promise<VersionedValue<unknown> | undefined> {
     checkOperationOptions(options);
-    const { version, value } = await readAt(this.#router, encodeKey(key), this.#momentFor(options), options);
+    const { version, value } = await readAt(this.#router, this.#encode(key), this.#momentFor(options), options);
     return entryOf(key, version, value);
   }
 
   /** Whether the key existed at the snapshot's timestamp. */
   async has(key: Key, options?: OperationOptions): Promise<boolean> {
+    this.#encode(key);
     return hasKey(this.#router, key, this.#momentFor(options), options);
   }
 
@@ -108,12 +118,12 @@ export class Snapshot {
   /** The rows of a range at the snapshot's timestamp. */
   list<T = unknown>(selector: Selector, options?: Timeless<ListOptions>): Listing<Row<T>>;
   list(selector: Selector, options?: Timeless<ListOptions>): Listing {
-    return new Listing(this.#router, selector, options, this.#momentFor(options));
+    return new Listing(this.#router, this.#checked(selector), options, this.#momentFor(options));
   }
 
   /** The number of rows that `list` would yield. */
   async count(selector: Selector, options?: Timeless<CountOptions>): Promise<number> {
-    return count(this.#router, selector, options, this.#momentFor(options));
+    return count(this.#router, this.#checked(selector), options, this.#momentFor(options));
   }
 
   /** Releases the snapshot. Safe to call more than once. */
@@ -125,6 +135,18 @@ export class Snapshot {
   /** For `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #encode(key: Key): string {
+    const encoded = encodeKey(key);
+    requireWithin(this.#hold.tenant, encoded);
+    return encoded;
+  }
+
+  #checked(selector: Selector): Selector {
+    const range = this.#hold.tenant && select(selector, 1).range;
+    if (range !== undefined) requireWithin(this.#hold.tenant, range.from, range.to);
+    return selector;
   }
 
   #momentFor(options: CountOptions | undefined): Moment {

@@ -128,7 +128,10 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     this.#options = { ...options };
     this.#range = range;
     this.#gap = gap;
-    this.#rowOf = skippingInvalid(warningOfOtherTypes(router, selection, rowDecoder(space)), options.onInvalid);
+    this.#rowOf = skippingInvalid(
+      warningOfOtherTypes(router, selection, rowDecoder(space, selection.tenant)),
+      options.onInvalid,
+    );
     this.#flags = flagsOf(options);
     this.#heartbeatMs =
       heartbeatMs === Infinity ? Infinity : boundedInteger('heartbeatMs', heartbeatMs, Number.MAX_SAFE_INTEGER);

@@ -28,16 +28,30 @@ export const oldestRowOf = (record: SpaceRecord): number => historyOf(record).ol
 function recordedIndexesOf({ indexes }: SpaceDefinition): RecordedIndex[] {
   return indexes
     .filter(({ isOfTable }) => !isOfTable)
-    .map(({ name, isUnique, fingerprint, source }) => ({ name, unique: isUnique, fingerprint, source }));
+    .map(({ name, isUnique, isGlobal, fingerprint, source }) => ({
+      name,
+      unique: isUnique,
+      ...(isGlobal && { global: true }),
+      fingerprint,
+      source,
+    }));
 }
 
 /** The record that puts the definition's version into force. */
 export function inForce(space: SpaceDefinition, current: SpaceRecord, migration: MigrationProgress): SpaceRecord {
+  requireOwnName(space, current);
   const { functions, oldestRow } = historyOf(current);
   const all = [...new Set([...functions, ...(space.versioning?.functions ?? [])])].sort((a, b) => a - b);
   const details: History = { functions: all, oldestRow };
   const { version } = schemaVersionFor(space);
-  const record = { ...current, version, indexes: recordedIndexesOf(space), migration, details };
+  const record = {
+    ...current,
+    version,
+    indexes: recordedIndexesOf(space),
+    migration,
+    details,
+    ...(space.tenant && { isOfTenant: true }),
+  };
   return hasTableIndexes(space) ? { ...record, hasTableIndexes: true } : record;
 }
 
@@ -60,6 +74,7 @@ export function outdated(space: SpaceDefinition, problem: string, advice: string
 
 /** @throws DtpError `space-outdated` if the definition is older than the version in force, or contradicts it. */
 export function requireCompatible(space: SpaceDefinition, record: SpaceRecord): void {
+  requireOwnName(space, record);
   const { version } = schemaVersionFor(space);
   const refusal = (problem: string, advice: string, more = {}): DtpError =>
     outdated(space, problem, advice, { inForce: record.version, ...more });
@@ -98,6 +113,7 @@ function firstMissing(some: readonly RecordedIndex[], others: readonly RecordedI
         (b) =>
           a.name === b.name &&
           a.unique === b.unique &&
+          a.global === b.global &&
           a.fingerprint === b.fingerprint &&
           !isEditedSource(a.source, b.source),
       ),
@@ -113,6 +129,7 @@ function changeOfIndex({ indexes, versioning }: SpaceDefinition, old: IndexInFor
   const index = indexes.find(({ name }) => name === old.name);
   if (index === undefined) return 'it lacks that index';
   if (index.isUnique !== old.unique) return 'it changes whether that index is unique';
+  if (index.isGlobal !== (old.global === true)) return 'it changes whether that index is global';
   if (index.isOfTable) return undefined;
   if (versioning?.keepsIndex(old.name, from) === false) return 'its migration functions may change the indexed values';
   const isSame =
@@ -138,4 +155,15 @@ export function requireKept(space: SpaceDefinition, indexes: readonly IndexInFor
 /** The new indexes of a version begin when it is put into force. */
 export function indexesInForce({ indexes }: SpaceDefinition, record: SpaceRecord): readonly Index[] {
   return indexes.filter((index) => index.isOfTable || record.indexes.some(({ name }) => name === index.name));
+}
+
+export function nameClash(name: string): DtpError {
+  const message = `The name ${inspect(name)} cannot be used both for tenants and for a space or plain keys, because they would share keys.`;
+  return new DtpError('space-outdated', message, { space: name, reason: 'tenant', advice: 'Choose another name.' });
+}
+
+/** @throws DtpError `space-outdated` if the record is that of tenants, or of the other kind of space. */
+function requireOwnName({ name, tenant }: SpaceDefinition, record: SpaceRecord): void {
+  const isOfOtherKind = record.version > 0 && (record.isOfTenant === true) !== (tenant !== undefined);
+  if (record.isTenant === true || isOfOtherKind) throw nameClash(name);
 }

@@ -12,12 +12,14 @@ import {
   type SpaceRecord,
 } from '../formats/space-record.ts';
 import { timeoutMsOf, type OperationOptions } from '../options.ts';
-import { fieldsOf } from '../wire/messages/fields.ts';
+import { addNames, fieldsOf } from '../wire/messages/fields.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import { levelOfSchemaVersions, type SpaceIs, type SpaceRequest } from '../wire/messages/space-messages.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 
-interface Stored {
+export interface Stored {
+  /** When the request was sent. */
+  readonly askedMs: number;
   readonly version: Version;
   readonly record: SpaceRecord;
 }
@@ -29,6 +31,8 @@ interface Known {
   /** The read that is under way, and the one that starts after it. */
   reading?: Promise<unknown> | undefined;
   next?: Promise<Stored> | undefined;
+  /** The same for `readCopy`. */
+  copies?: Known;
 }
 
 const knownSpaces = new WeakMap<Router, Map<string, Known>>();
@@ -37,23 +41,46 @@ const attemptShare = 0.5;
 
 /** Undefined until this handle has read the record, and again after a disconnection, because a restore can lower the version. */
 export function knownRecord(router: Router, name: string): SpaceRecord | undefined {
+  return knownStored(router, name)?.record;
+}
+
+export function knownStored(router: Router, name: string): Stored | undefined {
   const known = knownSpaces.get(router)?.get(name);
-  return known?.disconnections === router.disconnections ? known.stored?.record : undefined;
+  return known?.disconnections === router.disconnections ? known.stored : undefined;
 }
 
 /** The read is linearizable. Calls without options share their requests. */
 export async function readRecord(router: Router, name: string, options: OperationOptions = {}): Promise<SpaceRecord> {
   const { timeoutMs, signal } = options;
   if (timeoutMs !== undefined || signal !== undefined) return (await read(router, name, { timeoutMs, signal })).record;
-  const known = knownOf(router, name);
+  return (await shared(knownOf(router, name), () => read(router, name, {}))).record;
+}
+
+/** Like `readRecord`, but any replica group can answer. It may lack a change whose `changeRecord` has not resolved yet. */
+export function readCopy(router: Router, name: string, { timeoutMs, signal }: OperationOptions = {}): Promise<Stored> {
+  const start = (): Promise<Stored> => read(router, name, { timeoutMs, signal }, true);
+  return timeoutMs === undefined && signal === undefined
+    ? shared((knownOf(router, name).copies ??= {}), start)
+    : start();
+}
+
+/** The record as writers need it. Those of a tenant must not depend on the replica group that stores it. */
+export function recordFor(
+  router: Router,
+  { name, tenant }: { readonly name: string; readonly tenant?: unknown },
+): Promise<SpaceRecord> {
+  return tenant === undefined ? readRecord(router, name) : readCopy(router, name).then(({ record }) => record);
+}
+
+function shared(known: Known, start: () => Promise<Stored>): Promise<Stored> {
   // A read that has been sent may miss a change that was acknowledged since, so only the next one can be shared.
   known.next ??= Promise.resolve(known.reading).then(() => {
-    const reading = read(router, name, {});
+    const reading = start();
     known.next = undefined;
     known.reading = reading.catch(() => {});
     return reading;
   });
-  return (await known.next).record;
+  return known.next;
 }
 
 /**
@@ -68,10 +95,16 @@ export function changeRecord(
 ): Promise<SpaceRecord> {
   const id = spaceIdOf(name);
   return askAboutSpace(router, id, { timeoutMs, signal }, async (ask) => {
-    const { version, record } = remember(router, name, await ask((request) => [Tag.spaceWanted, request, id]));
+    const { version, record } = remember(
+      router,
+      name,
+      router.nowMs(),
+      await ask((request) => [Tag.spaceWanted, request, id]),
+    );
     const next = await change(record);
     const bytes = next === undefined ? null : encodeSpaceRecord(next);
-    return remember(router, name, await ask((request) => [Tag.setSpace, request, id, version, bytes])).record;
+    return remember(router, name, router.nowMs(), await ask((request) => [Tag.setSpace, request, id, version, bytes]))
+      .record;
   });
 }
 
@@ -83,11 +116,15 @@ export function askAboutSpace<R>(
   id: SpaceId,
   options: OperationOptions,
   work: (ask: Ask) => Promise<R>,
+  asksAnyNode = false,
 ): Promise<R> {
   const attemptMsMax = attemptShare * timeoutMsOf(options.timeoutMs, router.settings.timeoutMs);
   return retryRequest(router, options, ({ failures, inTime }) => {
     const live = router.liveNodes(router.partitionOf(spaceKeyPrefix + id), '');
-    const peers = live.length > 0 ? live : router.members.map(({ peer }) => peer);
+    const others = asksAnyNode
+      ? router.members.map(({ peer }) => peer).filter((peer) => peer.takesWork && !live.includes(peer))
+      : [];
+    const peers = live.length + others.length > 0 ? [...live, ...others] : router.members.map(({ peer }) => peer);
     const peer = peers[failures % peers.length] as Peer;
     return work((compose) => {
       const attempt = inTime(peers.length > 1 ? attemptMsMax : Infinity);
@@ -97,16 +134,24 @@ export function askAboutSpace<R>(
   });
 }
 
-function read(router: Router, name: string, options: OperationOptions): Promise<Stored> {
+function read(router: Router, name: string, options: OperationOptions, isCopy = false): Promise<Stored> {
   const id = spaceIdOf(name);
-  return askAboutSpace(router, id, options, async (ask) =>
-    remember(router, name, await ask((request) => [Tag.spaceWanted, request, id])),
+  const compose = (request: number): SpaceRequest => {
+    const message: SpaceRequest = [Tag.spaceWanted, request, id];
+    return isCopy ? addNames(message, { anyGroup: router.epoch }) : message;
+  };
+  return askAboutSpace(
+    router,
+    id,
+    options,
+    async (ask) => remember(router, name, router.nowMs(), await ask(compose)),
+    isCopy,
   );
 }
 
-function remember(router: Router, name: string, answer: SpaceIs): Stored {
+function remember(router: Router, name: string, askedMs: number, answer: SpaceIs): Stored {
   const { version, record } = fieldsOf(answer);
-  const stored = { version, record: decodeSpaceRecord(record) };
+  const stored = { askedMs, version, record: decodeSpaceRecord(record) };
   const known = knownOf(router, name);
   // A restored database may have lower versions, and answers that overtake each other cost only another read.
   known.stored = stored;

@@ -41,6 +41,8 @@ export interface Operation {
   readonly operand: Uint8Array;
   readonly min: Value;
   readonly max: Value;
+  /** The error if the stored value refuses the operation. */
+  readonly refusal?: (() => DtpError) | undefined;
 }
 
 export type Change = Write | Operate;
@@ -204,6 +206,11 @@ export class Footprint {
   isRenewed(key: EncodedKey | null): boolean {
     const change = this.#entries.get(key ?? '')?.change;
     return change?.kind === 'write' && change.isRenewal === true;
+  }
+
+  refusalOf(key: EncodedKey | null): DtpError | undefined {
+    const change = this.#entries.get(key ?? '')?.change;
+    return change?.kind === 'operate' ? change.operations.at(-1)?.refusal?.() : undefined;
   }
 
   get hasRenewals(): boolean {

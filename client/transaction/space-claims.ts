@@ -1,7 +1,7 @@
 /** The schema versions in force that a commit claims to obey. Nodes refuse a write to a versioned space without the right claim. */
 import { inspect } from '../inspect.ts';
 import type { Key } from '../keys/keys.ts';
-import { hasTableIndexes, spaceNameOf, spaceOf, type SpaceDefinition } from '../keys/space.ts';
+import { hasTableIndexes, spaceNameOf, spaceOf, tenantSpaceNameOf, type SpaceDefinition } from '../keys/space.ts';
 import { DtpError } from '../wire/errors.ts';
 
 export class SpaceClaims {
@@ -11,10 +11,12 @@ export class SpaceClaims {
   #explicit: Set<string> | undefined;
   /** The spaces that are written with the indexes of their tables. */
   #tables: Set<string> | undefined;
+  #hasTenants = false;
 
   /** For the keys of a versioned definition. If the version changes during the attempt, the lower claim has the commit refused. */
   addForDefinition(space: SpaceDefinition, version: number): void {
     const { name } = space;
+    this.#hasTenants ||= space.tenant !== undefined;
     const earlier = this.#versions.get(name);
     // Nodes see only that the commit knows the table, and would take that for all of its rows.
     if (
@@ -42,11 +44,16 @@ export class SpaceClaims {
     return this.#explicit?.has(space) === true;
   }
 
+  #tenantSpaceOf(key: Key): string | undefined {
+    return this.#hasTenants ? tenantSpaceNameOf(key) : undefined;
+  }
+
   /** Flat: name, version. A claim covers its whole space, so one key without a version lowers it to 0. */
   flatFor(changes: readonly { readonly changedAs: Key | undefined }[]): (string | number)[] {
     for (const { changedAs } of changes) {
-      const name = spaceOf(changedAs)?.versioning === undefined ? spaceNameOf(changedAs as Key) : undefined;
-      if (name !== undefined && this.#versions.has(name) && !this.isExplicit(name)) this.#versions.set(name, 0);
+      if (spaceOf(changedAs)?.versioning !== undefined) continue;
+      for (const name of [spaceNameOf(changedAs as Key), this.#tenantSpaceOf(changedAs as Key)])
+        if (name !== undefined && this.#versions.has(name) && !this.isExplicit(name)) this.#versions.set(name, 0);
     }
     const flat: (string | number)[] = [];
     for (const [name, version] of this.#versions) flat.push(name, version);

@@ -9,6 +9,7 @@
  */
 import { AsyncResource } from 'node:async_hooks';
 import { types } from 'node:util';
+import { tenantOf, type SelectedTenant } from '../keys/tenant-selector.ts';
 import { isAnyWatched, runWatched, reportWrite, unwatch, type Watched } from './self-conflict.ts';
 import { Attempt, type AttemptOwner, type Outcome } from './attempt.ts';
 import { Call, type Obstacle } from '../connection/call.ts';
@@ -54,6 +55,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   readonly maxAttempts: number;
   readonly #protocol: number | null;
   readonly #readsSnapshot: boolean;
+  readonly #tenant: SelectedTenant | undefined;
   readonly #numbers: DrawnNumbers;
   #attempts = 0;
   #attemptAtMs = 0;
@@ -81,7 +83,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     if (typeof run !== 'function') throw invalid('fn', 'a function', run);
     this.#run = run;
     this.maxAttempts = maxAttemptsOf(options?.maxAttempts, router.settings.maxAttempts);
-    this.#readsSnapshot = flagOf('snapshot', options?.snapshot);
+    this.#tenant = tenantOf(options?.snapshot);
+    this.#readsSnapshot = this.#tenant !== undefined || flagOf('snapshot', options?.snapshot);
     this.namedProtocol = options?.protocol;
     this.#protocol = protocolOf(options?.protocol, router.settings.protocol);
   }
@@ -208,7 +211,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     this.#transaction = this.#open();
     if (!this.#readsSnapshot) return this.#callFunction();
     this.#phase = { at: 'opening' };
-    this.#lists?.openSnapshot().then(() => this.settled || this.#callFunction(), (error: unknown) => this.fail(error));
+    this.#lists?.openSnapshot(this.#tenant).then(() => this.settled || this.#callFunction(), (error: unknown) => this.fail(error));
   }
 
   #callFunction(): void {
@@ -229,9 +232,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
         if (isCurrent()) this.#threw(error);
       },
     );
-    void nextMicrotask.then(() => {
-      hasWaited = true;
-    });
+    void nextMicrotask.then(() => (hasWaited = true));
   }
 
   #open(): Tx {
@@ -409,15 +410,14 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
       });
     }
     if (reason === AbortReason.operand && !this.#footprint.isRenewed(key))
-      return this.#failOverValue(value, (found) => wrongOperand(this.#losses.key, found));
+      return this.#failOverValue(value, (found) => this.#footprint.refusalOf(key) ?? wrongOperand(this.#losses.key, found));
     // What the function threw, if it did, may be due to what it read, and that is not known to be true.
     this.#tryAgain(reason, carried, phase.at === 'checking' ? { cause: phase.thrown } : undefined);
   }
 
   #tryAgain(reason: AbortReason, carried: Carried, options: ErrorOptions | undefined): void {
-    if (this.#attempts >= this.maxAttempts) {
+    if (this.#attempts >= this.maxAttempts)
       return this.#reject(tooManyConflicts(this.#attempts, this.#losses.key, this.details(), options));
-    }
     if (this.#hooks === null) this.#startOver(reason, carried);
     else this.#conclude({ kind: 'retry' }, () => this.#startOver(reason, carried));
   }

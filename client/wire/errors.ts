@@ -29,6 +29,7 @@ export const errorCodes = {
   'index-not-built': {
     definite: true, retryable: false, advice: 'Build the index with db.reindex(space), or wait for the call that is building it.',
   },
+  'tenant-erased': { definite: true, retryable: false, advice: 'Drop this work. Only a restore of the tenant lets it be written again.' },
   'space-outdated': {
     definite: true, retryable: false, advice: 'Use the current definition of the space; commands take it with --definitions.',
   },

@@ -33,6 +33,7 @@ export interface AuthorizerOptions {
   readonly notices: Pick<Notices, 'follow'>;
   readonly commits: Pick<Commits, 'clientOpened' | 'onGiveUp'>;
   readonly clients: Pick<Clients, 'max'>;
+  readonly spaceRules: ClusterFacts['spaceRules'];
   readonly requests: RequestCounters;
   readonly commitWaits: WaitReporter;
   readonly recoveryNeedsKeyRights?: boolean | undefined;
@@ -71,6 +72,7 @@ export class Authorizer {
     this.#facts = {
       partitionOf,
       partitions,
+      spaceRules: options.spaceRules,
       mask: () => this.#users.record.mask,
       members: () => views.current.view.members,
     };

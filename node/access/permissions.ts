@@ -6,11 +6,11 @@
  */
 import { inspect } from 'node:util';
 import { unpack } from 'fdb-tuple';
-import { prefixesOfSpace, spaceNameOfId, type SpaceId } from '../../client/formats/space-record.ts';
+import { spaceNameOfId, type SpaceId } from '../../client/formats/space-record.ts';
 import { fieldsOf, namesOf } from '../../client/wire/messages/fields.ts';
 import { featureRange, isFeatureKey } from '../../client/wire/placement/feature-range.ts';
 import type { FullView } from '../../client/wire/placement/full-view.ts';
-import { endOfKeys, type KeyRange } from '../../client/wire/placement/key-range.ts';
+import { endOfKeys, isSingleKey, type KeyRange } from '../../client/wire/placement/key-range.ts';
 import {
   Tag,
   type Commit,
@@ -25,8 +25,14 @@ import { parseRecord } from '../../client/wire/messages/backup-record.ts';
 import { RangeFlag, type GetAt, type RangeMessage, type Watch } from '../../client/wire/messages/range-messages.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import { parseBody } from '../commit/body.ts';
-import { operationKeys } from '../commit/coordinator/operations.ts';
 import type { Rights } from './rights.ts';
+import {
+  isStateOfOwnTenant,
+  operationSubjects,
+  ownsSpace,
+  possiblePrefixesOf,
+  type KnownSpaces,
+} from './tenant-rights.ts';
 import { isTicketFor } from './tickets.ts';
 import type { Identity } from './users.ts';
 
@@ -38,6 +44,7 @@ export interface Principal {
 export interface ClusterFacts {
   readonly partitionOf: (key: Key) => number;
   readonly partitions: number;
+  readonly spaceRules: KnownSpaces;
   readonly mask: () => Uint8Array;
   readonly members: () => FullView['members'];
 }
@@ -85,11 +92,15 @@ export const permissions = {
   [Tag.ledgerRedact]: admin('redact the ledger'),
   [Tag.ledgerExpire]: admin('restore the ledger'),
 
-  [Tag.spaceWanted]: ([, , space], { rights }) =>
-    prefixesOfSpace(space).some((prefix) => rights.mayUseSome(prefix)) ? null : `use ${spaceInWords(space)}`,
+  [Tag.spaceWanted]: ([, , space], { rights }, { spaceRules }) =>
+    possiblePrefixesOf(space, spaceRules)
+      .flat()
+      .some((prefix) => rights.mayUseSome(prefix))
+      ? null
+      : `use ${spaceInWords(space)}`,
   // A version in force binds every writer of the space.
-  [Tag.setSpace]: ([, , space], { rights }) =>
-    prefixesOfSpace(space).every(rights.mayWrite)
+  [Tag.setSpace]: ([, , space], { rights }, { spaceRules }) =>
+    ownsSpace(space, rights, spaceRules)
       ? null
       : `change the schema version of ${spaceInWords(space)}: that needs write of its plain keys and of its families`,
   [Tag.restoreSpaces]: admin('restore the cluster'),
@@ -128,8 +139,13 @@ export const permissions = {
 
 export type ClientTag = keyof typeof permissions;
 
-function readEach(message: Get | Read | GetAt, { rights }: Principal): string | null {
-  return lackOf('read', rights.mayRead, fieldsOf(message).keys);
+const readable =
+  (rights: Rights, known: KnownSpaces) =>
+  (key: Key): boolean =>
+    rights.mayRead(key) || isStateOfOwnTenant(key, rights, known);
+
+function readEach(message: Get | Read | GetAt, { rights }: Principal, { spaceRules }: ClusterFacts): string | null {
+  return lackOf('read', readable(rights, spaceRules), fieldsOf(message).keys);
 }
 
 function backUp(_message: unknown, { rights }: Principal): string | null {
@@ -151,12 +167,17 @@ const beginningOfKeys = '\x01';
  * Any user may request a read timestamp without rows, for all keys or for none. The timestamp of a narrower range would
  * reveal when one of its keys changed.
  */
-function range(message: RangeMessage | Watch, principal: Principal, { partitions }: ClusterFacts): string | null {
+function range(
+  message: RangeMessage | Watch,
+  principal: Principal,
+  { partitions, spaceRules }: ClusterFacts,
+): string | null {
   const { from, to, first, end, flags } = fieldsOf(message);
   const denial = (flags & RangeFlag.backup) === 0 ? null : backUp(message, principal);
   if (denial !== null) return denial;
   const isWhole = from === '' && to === endOfKeys && first === 0 && end >= partitions;
   const isInstant = message[0] === Tag.range && fieldsOf(message).limit === 0 && (isWhole || to <= beginningOfKeys);
+  if (isSingleKey({ from, to }) && isStateOfOwnTenant(from, principal.rights, spaceRules)) return null;
   const lack = isInstant ? null : lackIn([{ from, to }], principal.rights);
   return lack !== null && isIndexCheck(message) ? `${lack}, which tell whether that space has indexes` : lack;
 }
@@ -176,13 +197,13 @@ export function isIndexCheck(message: Message): boolean {
  * Reads need read permission because the response reveals whether they changed. So do atomic operations, whose bounds
  * can be used to probe the value.
  */
-function commit(message: Commit, { rights }: Principal, { partitionOf }: ClusterFacts): string | null {
+function commit(message: Commit, { rights }: Principal, { partitionOf, spaceRules }: ClusterFacts): string | null {
   const { body, operations } = fieldsOf(message);
   const { readKeys, writeKeys, ranges } = parseBody(body, partitionOf);
-  const operands = operations === null ? [] : operationKeys(operations);
+  const operands = operations === null ? [] : operationSubjects(operations);
   if (namesOf(message)['byHand'] === true && !rights.admin) return 'decide a transaction: that needs admin';
   return (
-    lackOf('read', rights.mayRead, readKeys) ??
+    lackOf('read', readable(rights, spaceRules), readKeys) ??
     lackIn(ranges, rights) ??
     lackOf('write', rights.mayWrite, writeKeys) ??
     lackOf('write', rights.mayWrite, operands) ??

@@ -8,6 +8,7 @@
 import { heldKeysIn } from '../../client/formats/holds.ts';
 import {
   decodeSpaceRecord,
+  isIndexKey,
   spaceIdOfKey,
   spaceKeyPrefix,
   spaceNameOfId,
@@ -15,8 +16,16 @@ import {
   type SpaceId,
   type SpaceRecord,
 } from '../../client/formats/space-record.ts';
+import { erasureKeyOf, isLocalEntry, tenantSpaceIdOf } from '../../client/formats/tenant-keys.ts';
 import { codeAt } from '../../client/wire/code-at.ts';
-import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
+import {
+  operationStride,
+  type Key,
+  type Operations,
+  type Value,
+  type Version,
+} from '../../client/wire/messages/transaction.ts';
+import { familyOf } from '../../client/wire/placement/families.ts';
 import { isHoldKey } from '../../client/wire/placement/hold-range.ts';
 import { schemaVersionMax } from '../../client/wire/values/schema-version.ts';
 import type { Notice, NoticeRows } from '../store/notice-rows.ts';
@@ -39,14 +48,22 @@ export interface SpaceRule {
 /** The stamp of each written key's rule, or 0 for a key without one. One number stands for all, if they are equal. */
 export type Stamps = number | readonly number[];
 
-type Writes = Pick<ParsedBody, 'writeKeys' | 'writeValues'>;
+type Writes = Pick<ParsedBody, 'writeKeys' | 'writeValues'> & Partial<Pick<ParsedBody, 'ranges'>>;
 
-export const stampOf = ({ version, newestRow, hasTableIndexes }: SpaceRecord): number =>
-  ((hasTableIndexes === true ? schemaVersionMax + 1 : 0) + version) * (schemaVersionMax + 1) + newestRow;
+/** Above the stamps of all spaces. */
+const tenantStamp = 2 ** 33;
+const noKeys: readonly Key[] = [];
+
+export const stampOf = ({ version, newestRow, hasTableIndexes, isTenant }: SpaceRecord): number =>
+  (isTenant === true ? tenantStamp : 0) +
+  ((hasTableIndexes === true ? schemaVersionMax + 1 : 0) + version) * (schemaVersionMax + 1) +
+  newestRow;
 
 export class SpaceRules {
   /** Counts the changes of stamps on this node. */
   generation = 0;
+  /** The newest version of any record of tenants or their spaces, or 0. */
+  #tenantsChangedAt: Version = 0;
   readonly #rules = new Map<SpaceId, SpaceRule>();
   readonly #notices: Pick<NoticeRows, 'isDurable'>;
   /** Consecutive keys are mostly of one space. */
@@ -73,12 +90,42 @@ export class SpaceRules {
     return (this.get(id)?.record.version ?? 0) > 0;
   }
 
+  isTenant(id: SpaceId | undefined): boolean {
+    return this.get(id)?.record.isTenant === true;
+  }
+
+  /** A snapshot of a tenant must not be older than this, or it would find indexes unbuilt that were built before it began. */
+  earliestSnapshotOf(key: Key): Version {
+    return this.#isInTenant(key) ? this.#tenantsChangedAt : 0;
+  }
+
+  /** The erasure marks of the tenants in which a commit stores values, except those that it writes itself. */
+  erasureKeysOf({ writeKeys, writeValues }: Writes, operations: Operations | null): readonly Key[] {
+    if (this.#tenantsChangedAt === 0) return noKeys;
+    const operands = (operations ?? []).filter((_, i) => i % operationStride === 1) as Key[];
+    const marks = new Set<Key>();
+    let family: Key | undefined;
+    for (const key of writeKeys.filter((_, i) => writeValues[i] !== null).concat(operands)) {
+      if ((family !== undefined && key.startsWith(family)) || !this.#isInTenant(key)) continue;
+      family = familyOf(key) as Key;
+      marks.add(erasureKeyOf(family));
+    }
+    for (const key of writeKeys.concat(operands)) marks.delete(key);
+    return [...marks];
+  }
+
+  #isInTenant(key: Key): boolean {
+    return this.#ruleOfName(key)?.record.isTenant === true && !isIndexKey(key) && familyOf(key) !== null;
+  }
+
   /** Takes a version of a record's system key. Only a restore deletes one, while the cluster is closed. */
   follow({ key, version, value }: Notice): void {
     const id = key.slice(spaceKeyPrefix.length);
     this.#last = undefined;
     if (value === null) return void this.#rules.delete(id);
     const record = decodeSpaceRecord(value);
+    if (record.isTenant === true || record.isOfTenant === true)
+      this.#tenantsChangedAt = Math.max(this.#tenantsChangedAt, version);
     const [rule, stamp] = [this.#rules.get(id), stampOf(record)];
     if (rule?.stamp === stamp) return void Object.assign(rule, { record, version });
     const since = ++this.generation;
@@ -89,7 +136,20 @@ export class SpaceRules {
     return (rule.wasDurable ||= this.#notices.isDurable(spaceKeyPrefix + rule.id));
   }
 
+  /** Whether this node may confirm the rule. Readers rely on the index states of tenants, which change under one stamp. */
+  isStored(rule: SpaceRule): boolean {
+    return rule.record.isOfTenant === true ? this.#notices.isDurable(spaceKeyPrefix + rule.id) : this.isDurable(rule);
+  }
+
+  /** A key of a tenant has the rule of the tenants' name if it is in none of their spaces. */
   ruleOf(key: Key): SpaceRule | undefined {
+    const rule = this.#ruleOfName(key);
+    if (rule?.record.isTenant !== true) return rule;
+    const ofSpace = this.get(tenantSpaceIdOf(key));
+    return ofSpace?.record.isOfTenant === true ? ofSpace : rule;
+  }
+
+  #ruleOfName(key: Key): SpaceRule | undefined {
     const last = this.#last;
     if (last !== undefined && key.startsWith(last.prefix) && codeAt(key, last.prefix.length) !== 0xff) return last.rule;
     const prefix = spacePrefixOf(key);
@@ -99,8 +159,14 @@ export class SpaceRules {
     return rule;
   }
 
-  /** The rule of each key that the transaction writes, or whose write it withholds. */
-  rulesOf({ writeKeys, writeValues }: Writes): (SpaceRule | undefined)[] {
+  /** The rule of each key that the transaction writes, or whose write it withholds, and then of each lookup in a tenant. */
+  rulesOf(body: Writes): (SpaceRule | undefined)[] {
+    const rules = this.#rulesOfWrites(body);
+    for (const { from } of body.ranges ?? []) if (isLocalEntry(from)) rules.push(this.ruleOf(from));
+    return rules;
+  }
+
+  #rulesOfWrites({ writeKeys, writeValues }: Writes): (SpaceRule | undefined)[] {
     if (!writeKeys.some(isHoldKey)) return writeKeys.map((key) => this.ruleOf(key));
     return writeKeys.flatMap((key, i) => {
       const value = writeValues[i] as Value;

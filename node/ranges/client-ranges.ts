@@ -1,5 +1,5 @@
 /** Serves clients' lists, counts, snapshots and watches: one page per request, with no state between requests. */
-import { spaceIdOfIndex } from '../../client/formats/space-record.ts';
+import { spaceIdOfIndex } from '../../client/formats/tenant-keys.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { limits } from '../../client/wire/limits.ts';

@@ -36,10 +36,11 @@ export function rowsBehind(keys: readonly Key[], client: Client, options: IndexR
   return rows;
 }
 
+/** The client knows whether the space lies in tenants, and ignores the rows of the other kind. */
 export function rowKeysIn(entries: PackedRows, space: SpaceId): Key[] {
   const keys: Key[] = [];
   for (const entry = new RowReader(entries); entry.hasRow; entry.advance()) {
-    const key = rowKeyAt(entry, space);
+    const key = rowKeyAt(entry, space) ?? rowKeyAt(entry, space, true);
     if (key !== null) keys.push(key);
   }
   return keys;

@@ -5,10 +5,11 @@
  * Under a schema version, an update leaves unchanged entries alone. The timestamp of a current lookup must therefore cover
  * the rows too: those of the page if it is the only one, and otherwise the whole space (docs/how-features-work.md).
  */
-import { prefixesOfSpace, type SpaceId } from '../../client/formats/space-record.ts';
+import type { SpaceId } from '../../client/formats/space-record.ts';
+import { rowPrefixesOf } from '../../client/formats/tenant-keys.ts';
 import type { PackedRows } from '../../client/wire/messages/packed-rows.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
-import { rangeOfKeys, type KeyRange } from '../../client/wire/placement/key-range.ts';
+import { keyRange, rangeOfKeys, type KeyRange } from '../../client/wire/placement/key-range.ts';
 import type { SpaceRules } from '../commit/space-rules.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Page } from '../store/history/page.ts';
@@ -126,8 +127,8 @@ export class LookupPage {
     const { topology, scans } = this.#options;
     const closed = ({ upTo }: Page<PackedRows>): unknown => (this.#spaceAt = Math.max(this.#spaceAt ?? 0, upTo));
     this.#spaceAt = 0;
-    for (const from of prefixesOfSpace(this.#lookup.space)) {
-      const range = { from, to: `${from}\xff`, first: 0, end: topology.view.partitions };
+    for (const from of rowPrefixesOf(this.#lookup.entries.range.from, this.#lookup.space)) {
+      const range = keyRange(from, `${from}\xff`, topology.view.partitions);
       scans.read(this.#scanOf(range, { limit, isReverse: false, withValues: false }, closed));
     }
   }

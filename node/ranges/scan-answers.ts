@@ -5,7 +5,7 @@
  * Every write that ever commits at or below the timestamp has such votes from a majority. So in any majority that
  * answers, one replica voted before it closed the timestamp, has waited, and returns that version or a newer one.
  */
-import { spaceIdOfIndex } from '../../client/formats/space-record.ts';
+import { spaceIdOfIndex } from '../../client/formats/tenant-keys.ts';
 import { key as isKey, partitionList } from '../../client/wire/messages/field-types.ts';
 import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
@@ -44,7 +44,7 @@ export interface ScanAnswersOptions {
   readonly clock: Pick<HybridClock, 'last' | 'now'>;
   readonly closedTimestamps: Pick<ClosedTimestamps, 'raise' | 'whenDurable' | 'servableUpTo'>;
   readonly gate: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
-  readonly spaceRules: Pick<SpaceRules, 'isInForce'>;
+  readonly spaceRules: Pick<SpaceRules, 'isInForce' | 'earliestSnapshotOf'>;
   readonly turnBudget: Pick<TurnBudget, 'run'>;
   readonly malformedKeys?: Pick<MalformedKeys, 'omitFrom'>;
   readonly pageRowsMax?: number;
@@ -109,7 +109,7 @@ export class ScanAnswers {
       knownLosses: gate.toldBy(requester),
       waitsFor: null,
       range,
-      at,
+      at: isNewest && limit === 0 ? Math.max(at, this.#options.spaceRules.earliestSnapshotOf(from)) : at,
       since,
       resume,
       limit,

@@ -12,9 +12,10 @@ import {
   type SpaceId,
   type SpaceRecord,
 } from '../../client/formats/space-record.ts';
+import { prefixOfTenants, tenantIdOf } from '../../client/formats/tenant-keys.ts';
 import { DtpError, type ErrorCode } from '../../client/wire/errors.ts';
 import { limits } from '../../client/wire/limits.ts';
-import { fieldsOf } from '../../client/wire/messages/fields.ts';
+import { fieldsOf, namesOf } from '../../client/wire/messages/fields.ts';
 import { each } from '../../client/wire/messages/flat.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import { levelOfSchemaVersions, type SpaceRequest } from '../../client/wire/messages/space-messages.ts';
@@ -35,11 +36,13 @@ import { levelRefusal, type LevelSources } from '../membership/level-refusal.ts'
 import type { Topology } from '../membership/topology.ts';
 import { Enforcement, type EnforcementOptions } from '../reserved/enforcement.ts';
 import type { Notices } from '../reserved/notices.ts';
+import { RecordCopies } from './record-copies.ts';
 
 export interface SchemaServiceOptions extends ClusterRowsOptions, TasksOptions, EnforcementOptions, LevelSources {
   readonly topology: Topology;
   readonly ledger: Pick<TransactionTable, 'undecided' | 'parse'>;
-  readonly notices: Pick<Notices, 'followAll' | 'learn'>;
+  readonly notices: Pick<Notices, 'followAll' | 'learn' | 'get'>;
+
   readonly loading: Pick<Loading, 'mark'>;
   readonly spaceRules: SpaceRules;
 }
@@ -55,6 +58,7 @@ const tooManySpaces = [
 ] as const;
 
 export class SchemaService implements SpaceRecords {
+  readonly copies: RecordCopies;
   readonly #options: SchemaServiceOptions;
   readonly #tasks: Tasks;
   readonly #rows: ClusterRows;
@@ -67,6 +71,7 @@ export class SchemaService implements SpaceRecords {
 
   constructor(options: SchemaServiceOptions) {
     this.#options = options;
+    this.copies = new RecordCopies(options);
     this.#tasks = new Tasks(options);
     this.#rows = new ClusterRows(options, 'the record of the space');
     this.#enforcement = new Enforcement(options);
@@ -131,7 +136,7 @@ export class SchemaService implements SpaceRecords {
     this.#requests++;
     this.#tasks.run(
       this.#answer(message),
-      ({ version, value }) => respond([Tag.spaceIs, request, version, value]),
+      ({ version, value }) => respond([Tag.spaceIs, request, version, shownTo(client, id, value)]),
       ({ code, message: why }) => respond([Tag.failed, request, code, why]),
     );
   }
@@ -139,7 +144,7 @@ export class SchemaService implements SpaceRecords {
   onProbe(from: string, id: SpaceId, version: Version): void {
     const { spaceRules, ledger, outbox } = this.#options;
     const rule = spaceRules.get(id);
-    if (rule === undefined || rule.version < version || !spaceRules.isDurable(rule)) return;
+    if (rule === undefined || rule.version < version || !spaceRules.isStored(rule)) return;
     const writesSpace = ({ body }: TxnRecord): boolean =>
       spaceRules.rulesOf(ledger.parse(body as Uint8Array)).includes(rule);
     const earlier = this.#earlierVotes.get(rule) ?? [...ledger.undecided].filter(writesSpace);
@@ -172,6 +177,8 @@ export class SchemaService implements SpaceRecords {
     if (message[0] === Tag.restoreSpaces) return yield* this.#restore(fieldsOf(message));
     if (this.#isClosed) throw new DtpError('unavailable', 'the cluster is closed while it is restored or loaded');
     const { space: id } = fieldsOf(message);
+    const { anyGroup } = namesOf(message);
+    if (message[0] === Tag.spaceWanted && typeof anyGroup === 'number') return yield* this.copies.read(id, anyGroup);
     let stored = yield* this.#read(id);
     if (message[0] === Tag.spaceWanted) return stored;
     const { seen, record } = fieldsOf(message);
@@ -202,6 +209,8 @@ export class SchemaService implements SpaceRecords {
         'change-refused',
         `schema version ${old.version} is in force; only a higher one can follow it`,
       );
+    if (old.isTenant === true && old.migration === null && (wanted.isTenant !== true || wanted.version > 0))
+      throw new DtpError('change-refused', `"${spaceNameOfId(id)}" is the name of tenants`);
     const newestRow = Math.max(old.newestRow, wanted.newestRow, wanted.version);
     const value = encodeSpaceRecord({ ...wanted, newestRow });
     const version = yield* this.#rows.commit([key, stored.version], [key, value, spaceRowKey(id), value]);
@@ -247,4 +256,12 @@ export class SchemaService implements SpaceRecords {
     const problem = `the record of space "${spaceNameOfId(id)}" is not yet enforced by ${missing.join(', ')}`;
     throw new DtpError('unavailable', `${problem}: see dtp status`);
   }
+}
+
+/** The progress of a migration counts the rows of all tenants. */
+function shownTo(client: Client, id: SpaceId, value: Value): Value {
+  const record = decodeSpaceRecord(value);
+  if (record.isOfTenant !== true || record.migration === null) return value;
+  if (client.mayRead?.(prefixOfTenants(tenantIdOf(id) ?? '')) !== false) return value;
+  return encodeSpaceRecord({ ...record, migration: { ...record.migration, rows: 0 } });
 }

@@ -127,7 +127,7 @@ export class UniqueValues {
     for await (const pairs of cluster.lookUp(this.#newClaims())) {
       for (const [claim, stored] of pairs as [Row, Row | undefined][]) {
         const row = Buffer.from(claim.value as Uint8Array).toString('latin1');
-        const holder = stored && rowKeyIn(indexOf(claim).space, decodeOf([], stored.value));
+        const holder = stored && rowKeyIn(indexOf(claim), claim.key, decodeOf([], stored.value));
         if (!holder || holder === row) continue;
         // The entry alone is no proof, because its row may have been changed without the definition.
         for await (const [found] of cluster.lookUp([[{ key: holder, version: 0, value: null }]])) {

@@ -67,7 +67,7 @@ async function holderOf(
     new GetCall(router, decodeParts(key), options, (version, value) => ({ version, value })).begin();
   await requireBuilt(router, lookup, present, options);
   const entry = await get(lookup.from);
-  const key = rowKeyIn(lookup.space.name, decodeOf(lookup.index.stateKey, entry.value));
+  const key = rowKeyIn(lookup.index, lookup.from, decodeOf(lookup.index.stateKey, entry.value));
   if (key === null) return undefined;
   return rowOfEntry(router, lookup, lookup.from, { key, ...(await get(key)) }, {});
 }

@@ -162,6 +162,7 @@ class RowWriter {
       'unique-violation',
       'not-allowed',
       'space-outdated',
+      'tenant-erased',
     ]);
   }
 

@@ -12,11 +12,11 @@ import { reportingProgress } from '../../partial-work.ts';
 /** Each step repeats the lookup in its transaction, so that a row that no longer matches is not deleted. */
 export async function deleteFound(db: Handle, selector: Selector, options: DeleteAllOptions = {}): Promise<number> {
   const { dryRun, everything, onProgress, each } = deleteOptionsOf(options);
-  const { space, index, bounds, form, unlimited } = lookupOf(selector) as LookupDefinition;
+  const { space, index, bounds, form, unlimited, family } = lookupOf(selector) as LookupDefinition;
   if (!everything && (bounds === 'unnamed' || bounds === 'unset')) throw unboundedError(index, 'deleteAll');
   // As with a range of keys, `everything` includes the values of other types that lie within the bounds.
   const isOfAllTypes = everything && form === 'either' && bounds === 'set';
-  const lookup = isOfAllTypes ? lookupBetween(space, index, unlimited) : selector;
+  const lookup = isOfAllTypes ? lookupBetween(space, index, unlimited, family) : selector;
   if (dryRun) {
     const keys = new Set<string>();
     for await (const { key } of db.list(lookup, { timeoutMs: each.timeoutMs, signal: each.signal }))

@@ -7,7 +7,7 @@ import { inspect } from '../../inspect.ts';
 import { decodeKey, type EncodedKey } from '../../keys/keys.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import { outdated } from '../../schemas/compatibility.ts';
-import { readRecord } from '../../schemas/records.ts';
+import { recordFor } from '../../schemas/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import { hasExpiry } from '../../wire/values/expiry.ts';
@@ -37,15 +37,16 @@ export async function requireEntries(
     // An invalid row proves nothing, and must stay replaceable.
     return;
   }
-  const stored = await Promise.all([...entries.values()].map(({ key }) => tx.committedValue(key)));
+  const own = [...entries.values()].filter(({ isGlobal }) => isGlobal !== true);
+  const stored = await Promise.all(own.map(({ key }) => tx.committedValue(key)));
   const position = stored.findIndex((entry) => entry.value === null);
-  const index = [...entries.values()][position]?.index.name;
+  const index = own[position]?.index.name;
   if (index === undefined) return;
   const key = decodeKey(row);
   const problem = `version ${claim} is in force, whose index ${inspect(index)} has other values for the row ${inspect(key)}`;
   const error = outdated(space, problem, 'Run db.migrate(space) first.', { inForce: claim, index, key });
   // A migration that has begun since may be rebuilding the index.
-  const record = await readRecord(router, space.name);
+  const record = await recordFor(router, space);
   if (record.version !== claim) tx.attempt().retry(error);
   else if (record.migration === null) throw error;
 }

@@ -6,6 +6,7 @@ import type { SpaceDefinition } from '../../keys/space.ts';
 import { contentOfSpace, readTrust } from '../../ranges/index-state.ts';
 import { noteUse } from '../../ranges/index-warnings.ts';
 import { present } from '../../ranges/instant.ts';
+import { rowsOfSpace } from '../../ranges/scan.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
@@ -28,7 +29,7 @@ export function markIfEmpty(db: Handle<unknown>, space: SpaceDefinition): Promis
     const built = await Promise.all(indexes.map((index) => readTrust(router, { space, index }, present, {})));
     const missing = indexes.filter((_, i) => built[i] === null);
     if (missing.length === 0) return;
-    const content = await contentOfSpace(router, space.name, present, {});
+    const content = await contentOfSpace(router, rowsOfSpace(space), present, {});
     if (content === 'forbidden') router.environment.warn?.(lackOfRights(inspect(space.name)));
     if (content !== 'empty') return;
     const markOne = async (tx: Transaction, { stateKey, isUnique }: Index): Promise<void> => {

@@ -1,6 +1,6 @@
 /** Updates the indexes of the rows that a transaction changes, just before its commit. */
 import { isDeepStrictEqual } from 'node:util';
-import { otherFormOf } from '../../keys/indexes.ts';
+import { otherFormOf, type IndexEntry } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
@@ -9,6 +9,7 @@ import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
+import { releaseGlobal, takeGlobal, takenElsewhere } from '../tenants/global-entries.ts';
 import { prepareRow } from '../versions/row-writes.ts';
 import { warnOfErasedFields } from '../versions/write-warnings.ts';
 import { requireEntries } from './entry-check.ts';
@@ -48,6 +49,9 @@ export function rowsChangedBy(tx: Transaction): ReadonlyMap<EncodedKey, Key> {
   return changedRows.get(tx.attempt()) ?? new Map();
 }
 
+/** The coordinator checks the holder of a global entry. */
+const needsHolder = ([, { index, isGlobal }]: [EncodedKey, IndexEntry]): boolean => index.isUnique && isGlobal !== true;
+
 async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedRows): Promise<void> {
   const claims = new Claims();
   const inserts = new Inserts(routerOf(db), tx);
@@ -63,7 +67,7 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
       const oversized: DtpError[] = [];
       const entries = entriesOf(space, row, value, indexes, oversized);
       for (const index of indexes) warnOfFunction(routerOf(db), index);
-      const unique = [...entries].filter(([, { index }]) => index.isUnique);
+      const unique = [...entries].filter(needsHolder);
       for (const entry of unique) claims.add(row, entry);
       // An error must not rest on a presumption, and that for an oversized value depends on the old row.
       const mayBeNew = value !== null && oversized.length === 0 && !tx.hasRead(key);
@@ -86,7 +90,7 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
       await Promise.all([
         ...unchecked.filter(([encoded]) => !renewed.has(encoded)).map((entry) => requireFree(tx, space, row, entry)),
         // The holders are needed below, and share this round trip.
-        ...obsolete.filter(([, { index }]) => index.isUnique).map(([, entry]) => tx.committedValue(entry.key)),
+        ...obsolete.filter(needsHolder).map(([, entry]) => tx.committedValue(entry.key)),
       ]);
       if (before.value !== null && value !== null) warnOfErasedFields(routerOf(db), key, value);
       if (admission?.checksEntries === true)
@@ -96,18 +100,21 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
         if (!oversizedBefore.some(({ details }) => isDeepStrictEqual(details, error.details))) throw error;
       await Promise.all(
         obsolete.map(async ([encoded, entry]) => {
+          if (entry.isGlobal === true) return releaseGlobal(tx, encoded, entryValue(row, null));
           if (!entry.index.isUnique || (await holderOf(tx, entry)) === row) return tx.delete(entry.key);
           // The row may have been written before the index became unique.
           const other = otherFormOf(encoded, row);
           if (other !== undefined) tx.delete(decodeParts(other));
         }),
       );
-      return { entries, renewed, value: entryValue(row, value) };
+      return { row, entries, renewed, value: entryValue(row, value) };
     }),
   );
   // After all deletions, because one row may take the unique value that another gives up.
   for (const plan of plans)
-    plan?.entries.forEach(({ key }, encoded) =>
-      plan.renewed.has(encoded) ? tx.footprint.renew(key, plan.value) : tx.writeValue(key, plan.value),
-    );
+    plan?.entries.forEach((entry, encoded) => {
+      if (entry.isGlobal === true) takeGlobal(tx, encoded, plan.value, () => takenElsewhere(entry, plan.row));
+      else if (plan.renewed.has(encoded)) tx.footprint.renew(entry.key, plan.value);
+      else tx.writeValue(entry.key, plan.value);
+    });
 }

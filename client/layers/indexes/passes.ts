@@ -264,7 +264,11 @@ export async function staleAmong(
   const stale: StaleEntry[] = [];
   const byRow = new Map<EncodedKey, StoredRow[]>();
   for (const entry of entries) {
-    const row = rowKeyIn(space.name, decodeOf(decodeParts(entry.key), entry.value));
+    const row = rowKeyIn(
+      { space: space.name, tenant: space.tenant },
+      entry.key,
+      decodeOf(decodeParts(entry.key), entry.value),
+    );
     if (row === null) stale.push({ entry });
     else if (byRow.get(row)?.push(entry) === undefined) byRow.set(row, [entry]);
   }

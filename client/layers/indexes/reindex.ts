@@ -11,13 +11,14 @@ import { reportingProgress } from '../../partial-work.ts';
 import { notBuilt, trustWaitMs } from '../../ranges/index-state.ts';
 import { forgetPlainWrites, forgetUse, noteUse } from '../../ranges/index-warnings.ts';
 import { present } from '../../ranges/instant.ts';
-import { entriesOfIndex, rowsOfSpace, scan } from '../../ranges/scan.ts';
+import { entriesOfIndex, entriesOfIndexes, rowsOfSpace, scan } from '../../ranges/scan.ts';
 import { routerOf } from '../../router-of.ts';
 import { requireCompatible } from '../../schemas/compatibility.ts';
 import { readRecord } from '../../schemas/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
+import { publishStates } from '../tenants/records.ts';
 import { entriesPlan, removeStale, repairRows, staleAmong, type Job } from './passes.ts';
 
 export interface Reindexed {
@@ -117,13 +118,14 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
       hasChangedState = true;
     }
     if (writes) forgetPlainWrites(router, space.name);
-    for await (const page of scan(router, rowsOfSpace(space.name), calls)) await repairRows(job, page);
+    for await (const page of scan(router, rowsOfSpace(space), calls)) await repairRows(job, page);
     if (counts.rows === 0) job.afterStep();
     for (const index of space.indexes) {
-      for await (const page of scan(router, [entriesOfIndex(space.name, index.name)], calls))
+      for await (const page of scan(router, entriesOfIndexes(space, [index.name]), calls))
         await removeStale(job, await staleAmong(job, page, (row) => job.plan(row).entries));
       if (!writes) continue;
       await job.transaction((tx) => markBuilt(tx, { space, index }));
+      await publishStates(db, space, calls);
       hasChangedState = true;
       forgetUse(router, space.name, index.name);
       noteUse(router, index);

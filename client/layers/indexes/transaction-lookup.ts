@@ -30,6 +30,7 @@ import { instantAt } from '../../wire/instants.ts';
 import { packRows, type RowReader } from '../../wire/messages/packed-rows.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { NEWEST } from '../../wire/messages/range-messages.ts';
+import { validateLookup } from '../tenants/lookup-validation.ts';
 import { entriesOf } from './entries.ts';
 import { rowsChangedBy } from './maintenance.ts';
 
@@ -54,7 +55,7 @@ export function lookUp(
   const space = spaceIdOf(lookup.space.name);
   const decode = (reader: RowReader): Pointer => [
     reader.key,
-    rowKeyAt(reader, space),
+    rowKeyAt(reader, space, lookup.space.tenant !== undefined),
     reader.bareCell === 0 && mustMatch(lookup, trust) ? Infinity : reader.version,
   ];
   const committed = tx.lists.list(
@@ -75,6 +76,7 @@ export function lookUp(
   const confirm = async (): Promise<void> => {
     // The commit validates the listed entries, so it notices a drop that starts after this.
     if (!isStillTrusted(router, trust)) trust = await trustNow();
+    if (lookup.family !== undefined) return validateLookup(router, tx, lookup, trust);
     if (trust === null || tx.moment.at !== NEWEST || !isVersioned(lookup, trust)) return;
     // A later version can write rows without touching these entries, so the commit validates the state too.
     if (attempt.number === 1) tx.footprint.offer([encodeKey(lookup.index.stateKey), trust.version, trust.value]);

@@ -2,7 +2,7 @@
 import type { Router } from '../../connection/routing.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import type { Stored } from '../../ranges/point-read.ts';
-import { knownRecord, readRecord } from '../../schemas/records.ts';
+import { knownRecord, recordFor } from '../../schemas/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { joinedAttempts } from '../../transaction/turn.ts';
 import { levelOfRenewals, type Value } from '../../wire/messages/transaction.ts';
@@ -46,7 +46,7 @@ export class UnchangedEntries {
     const writer = writerOf(router, space);
     if (router.nowMs() >= writer.askedAtMs + askEveryMs) {
       writer.askedAtMs = router.nowMs();
-      readRecord(router, space.name).catch(() => {});
+      recordFor(router, space).catch(() => {});
     }
     return false;
   }

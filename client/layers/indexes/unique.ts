@@ -1,7 +1,7 @@
 /** The row that holds a value of a unique index. The commit validates these reads, so two transactions cannot take the same value. */
 import { rowKeyIn, type IndexEntry } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
-import type { EncodedKey } from '../../keys/keys.ts';
+import { encodeKey, type EncodedKey } from '../../keys/keys.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { storedEntriesOf, uniqueViolation } from './entries.ts';
@@ -9,7 +9,7 @@ import { storedEntriesOf, uniqueViolation } from './entries.ts';
 /** The row that the entry points to. */
 export async function holderOf(tx: Transaction, { index, key }: IndexEntry): Promise<EncodedKey | null> {
   const entry = await tx.entry(key);
-  return rowKeyIn(index.space, entry?.value);
+  return entry === undefined ? null : rowKeyIn(index, encodeKey(key), entry.value);
 }
 
 /** The entry alone is no proof: its row may give up the value in this transaction, or have been changed without the definition. */

@@ -1,7 +1,6 @@
 /** The writes that a rollback or a restore has discarded (formats/holds.ts), and how an operator makes them after all. */
 import type { Router } from '../../connection/routing.ts';
 import { discardCauseIn, HoldRows, noteKeyOf, withheldIn } from '../../formats/holds.ts';
-import { spaceIdOfKey } from '../../formats/space-record.ts';
 import { decodeKey, encodeKey, type Key } from '../../keys/keys.ts';
 import { reportingProgress } from '../../partial-work.ts';
 import { present } from '../../ranges/instant.ts';
@@ -128,9 +127,13 @@ export class Discarded {
       result.push({ key, seen, value: writes[at + 1] as Value, changed: wasDeleted || seen > discardedAt });
     }
     const versionOf = async (key: EncodedKey): Promise<Version> => (await rowOf(this.#router, key)).seen;
-    const { outdated, reads } = await checkSpaces(this.#router, { writes: result, claims, discardedAt }, versionOf);
+    const { spaceOf, outdated, reads } = await checkSpaces(
+      this.#router,
+      { writes: result, claims, discardedAt },
+      versionOf,
+    );
     const marked = result.map((write) =>
-      outdated.has(spaceIdOfKey(write.key)) ? { ...write, changed: true, isOutdated: true } : write,
+      outdated.has(spaceOf(write.key)) ? { ...write, changed: true, isOutdated: true } : write,
     );
     return { writes: marked, reads, claims };
   }

@@ -6,6 +6,7 @@ import type { Router } from '../../connection/routing.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import { contentOfSpace } from '../../ranges/index-state.ts';
 import { present } from '../../ranges/instant.ts';
+import { rowsOfSpace } from '../../ranges/scan.ts';
 import { oldestRowOf } from '../../schemas/compatibility.ts';
 import { knownRecord, readRecord } from '../../schemas/records.ts';
 import { DtpError } from '../../wire/errors.ts';
@@ -17,7 +18,7 @@ export function conversionCheckOf(application: SpaceDefinition | undefined): Spa
     const router = given as Router;
     const known = knownRecord(router, space);
     if (known !== undefined && oldestRowOf(known) >= lastFunction) return;
-    const isEmpty = (await contentOfSpace(router, space, present, {})) === 'empty';
+    const isEmpty = (await contentOfSpace(router, rowsOfSpace({ name: space }), present, {})) === 'empty';
     if (isEmpty || oldestRowOf(await readRecord(router, space)) >= lastFunction) return;
     const advice = 'Run dtp migrate, or call db.migrate(space).';
     const message = `The ${label} is not built for the function of version ${lastFunction} yet, so a lookup could miss rows. ${advice}`;

@@ -6,7 +6,7 @@ import { requireCoverage } from '../../ranges/index-coverage.ts';
 import { present } from '../../ranges/instant.ts';
 import { routerOf } from '../../router-of.ts';
 import { indexesInForce, outdated, requireCompatible, requireKept } from '../../schemas/compatibility.ts';
-import { knownRecord, readRecord } from '../../schemas/records.ts';
+import { knownRecord, readRecord, recordFor } from '../../schemas/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { builtIndexes } from './built-indexes.ts';
@@ -60,7 +60,7 @@ async function decide(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?
   // Any other known record could be out of date in a way that no node notices, such as one that refuses this definition.
   const isUsable =
     known?.version === schemaVersionFor(space).version && known.migration === null && known.version !== refusedClaim;
-  let record = isUsable ? known : await readRecord(router, space.name);
+  let record = isUsable ? known : await recordFor(router, space);
   if (!isRecorded(record)) record = await recordIfEmpty(db, space, record);
   const { version } = schemaVersionFor(space);
   requireCompatible(space, record);

@@ -11,11 +11,13 @@ import { stateKeyOf } from '../../keys/indexes.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import { contentOfSpace } from '../../ranges/index-state.ts';
 import { present } from '../../ranges/instant.ts';
+import { rowsOfSpace } from '../../ranges/scan.ts';
 import { routerOf } from '../../router-of.ts';
 import { finished, inForce } from '../../schemas/compatibility.ts';
 import { changeRecord, readRecord } from '../../schemas/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
+import { publishStates, reserveNames } from '../tenants/records.ts';
 import { builtIndexes } from './built-indexes.ts';
 import { writerOf } from './writer.ts';
 
@@ -36,13 +38,16 @@ export async function recordIfEmpty(
   const { name } = space;
   const warn = (problem: string): void =>
     writerOf(router, space).warnOnce('first write', `${problem} Run db.migrate(space) for space ${inspect(name)}.`);
-  const isEmpty = async (): Promise<boolean> => {
-    const content = await contentOfSpace(router, name, present, {});
+  const isEmpty = async (isInForce = false): Promise<boolean> => {
+    // Nodes refuse the rows of tenants until their space has a version in force.
+    if (space.tenant !== undefined && !isInForce) return true;
+    const content = await contentOfSpace(router, rowsOfSpace(space), present, {});
     if (content === 'forbidden') throw new DtpError('not-allowed', 'The user may not read the whole space.');
     return content === 'empty';
   };
   const lacksBuiltIndex = async (): Promise<boolean> =>
     (await builtIndexes(router, name)).some((built) => !space.indexes.some((index) => index.name === built.name));
+  if (record.version === 0) await reserveNames(router, space);
   try {
     // The rows may be those of another first writer. Only db.migrate drops an index.
     if (record.version === 0 && (!(await isEmpty()) || (await lacksBuiltIndex())))
@@ -51,16 +56,24 @@ export async function recordIfEmpty(
       now.version === 0 ? inForce(space, now, firstWrite) : undefined,
     );
     if (!isBeingRecorded(begun)) return begun;
-    const hasRows = !(await isEmpty());
+    const hasRows = !(await isEmpty(true));
     const current = hasRows ? await readRecord(router, name) : begun;
     if (!isBeingRecorded(current)) return current;
     await markIndexes(db, space, current, !hasRows);
+    if (current.indexes.length > 0) await publishStates(db, space);
     if (hasRows) warn('A row was written without a version while the first version was being put into force.');
     const end = (now: SpaceRecord): SpaceRecord => (hasRows ? { ...now, migration: waiting } : finished(now));
     return await changeRecord(router, name, (now) => (isBeingRecorded(now) ? end(now) : undefined));
   } catch (error) {
     // `space-outdated` means that db.migrate has raised the version meanwhile.
     if (!(error instanceof DtpError) || (error.code !== 'not-allowed' && error.code !== 'space-outdated')) throw error;
+    if (error.code === 'not-allowed' && space.tenant !== undefined) {
+      const message = `Space ${inspect(name)} has no version in force yet, and this user may not put one into force. ${error.message}`;
+      throw new DtpError(error.code, message, {
+        space: name,
+        advice: 'Run db.migrate(space) as a user with rights on all tenants.',
+      });
+    }
     if (error.code === 'not-allowed' && router.settings.readOnly !== true)
       warn('This user may not put a version into force, which needs rights on the whole space.');
     return readRecord(router, name);
@@ -82,13 +95,7 @@ async function markIndexes(
   await (db as Handle).transaction((tx) => {
     tx.claim(space.name, version);
     for (const { name } of others) tx.delete(stateKeyOf(space.name, name));
-    for (const { name, unique, fingerprint, source } of isEmpty ? indexes : [])
-      tx.set(stateKeyOf(space.name, name), {
-        unique,
-        fingerprint,
-        source,
-        since: version,
-        version,
-      } satisfies BuiltState);
+    for (const { name, ...index } of isEmpty ? indexes : [])
+      tx.set(stateKeyOf(space.name, name), { ...index, since: version, version } satisfies BuiltState);
   });
 }

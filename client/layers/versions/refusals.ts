@@ -1,8 +1,9 @@
 /** Removes the cause for which a node has refused a transaction with `space-outdated`, so that it can run again. */
 import { encodeKey, type Key } from '../../keys/keys.ts';
-import { schemaVersionFor, spaceNameOf, spaceOf, type SpaceDefinition } from '../../keys/space.ts';
+import { schemaVersionFor, spaceNameOf, spaceOf, tenantSpaceNameOf, type SpaceDefinition } from '../../keys/space.ts';
 import { needsConversion, reencoded } from '../../keys/stored.ts';
 import { routerOf } from '../../router-of.ts';
+import { readCopy } from '../../schemas/records.ts';
 import type { Footprint } from '../../transaction/footprint.ts';
 import { GetCall } from '../../transaction/single.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
@@ -14,8 +15,12 @@ import { writerOf } from './writer.ts';
 /** Undefined if another attempt would be refused too. */
 export function repairAfter(db: Handle, error: DtpError, { claims, entries }: Footprint): Promise<unknown> | undefined {
   const { space: name, reason, key } = error.details as { space: string; reason: string; key: Key };
-  if (error.code !== 'space-outdated' || reason === 'table' || claims.isExplicit(name)) return undefined;
-  const changed = [...entries].filter(({ changedAs }) => changedAs !== undefined && spaceNameOf(changedAs) === name);
+  if (error.code !== 'space-outdated' || reason === 'table' || reason === 'tenant' || claims.isExplicit(name))
+    return undefined;
+  if (reason === 'lookup') return readCopy(routerOf(db), name);
+  const changed = [...entries].filter(
+    ({ changedAs }) => changedAs !== undefined && [spaceNameOf(changedAs), tenantSpaceNameOf(changedAs)].includes(name),
+  );
   if (reason === 'claim') {
     const spaces = [...new Set(changed.map(({ changedAs }) => spaceOf(changedAs)))];
     if (spaces.length === 0 || !spaces.every((space) => space?.versioning !== undefined)) return undefined;

@@ -1,14 +1,13 @@
 /** Tries a migration on all rows without writing. It is the dry run, and the first step of a real run. */
 import { inspect } from '../../inspect.ts';
 import { mayServe } from '../../keys/index-states.ts';
-import type { Index } from '../../keys/indexes.ts';
+import type { Index, IndexEntry } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import type { Handle } from '../../layers/handle.ts';
 import type { OperationOptions } from '../../options.ts';
-import { rowsOfSpace, scan, type ScannedPage, type StoredRow } from '../../ranges/scan.ts';
-import type { Selector } from '../../ranges/selector.ts';
+import { rowsOfSpace, scan, type Scanned, type ScannedPage, type StoredRow } from '../../ranges/scan.ts';
 import { inParallel } from '../../ranges/steps.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
@@ -28,6 +27,10 @@ export interface CheckOptions {
 const itemsMax = 100;
 const comparisonsAtOnce = 4;
 const keysOfDuplicateMax = 10;
+
+/** The global copies have all duplicates of the local entries. */
+const mustBeUnique = ({ index, isGlobal = false }: IndexEntry): boolean =>
+  index.isUnique && isGlobal === index.isGlobal;
 
 export class RowCheck {
   readonly #db: Handle;
@@ -52,7 +55,7 @@ export class RowCheck {
     const states = await readStates(db, space.name, calls);
     for (const index of own.filter((each) => mayServe(states.get(each.name), { space, index: each })))
       this.#comparisons.set(index, new IndexComparison(db, space, index, calls));
-    for await (const { rows } of this.#pagesOf(rowsOfSpace(space.name))) for (const row of rows) this.#checkRow(row);
+    for await (const { rows } of this.#pagesOf(rowsOfSpace(space))) for (const row of rows) this.#checkRow(row);
     const kept = new Set<Index>();
     await inParallel(this.#comparisons.entries(), comparisonsAtOnce, async ([index, comparison]) => {
       if (await comparison.isEqual((selectors) => this.#pagesOf(selectors))) kept.add(index);
@@ -76,7 +79,7 @@ export class RowCheck {
     };
   }
 
-  async *#pagesOf(selectors: Selector[]): AsyncGenerator<ScannedPage, void> {
+  async *#pagesOf(selectors: Scanned[]): AsyncGenerator<ScannedPage, void> {
     for await (const page of scan(routerOf(this.#db), selectors, this.#options.calls)) {
       yield page;
       await this.#options.afterPage(this.#counts.rows);
@@ -93,9 +96,9 @@ export class RowCheck {
     }
     if (plan.rewritten !== undefined) this.#counts.rewritten++;
     if (plan.stripped.length > 0) this.#noteFields(plan);
-    for (const [entry, { index }] of plan.entries) {
-      if (index.isUnique) this.#hashes.add(hashOf(entry));
-      this.#comparisons.get(index)?.add(entry, row.key);
+    for (const [entry, found] of plan.entries) {
+      if (mustBeUnique(found)) this.#hashes.add(hashOf(entry));
+      this.#comparisons.get(found.index)?.add(entry, row.key);
     }
   }
 
@@ -125,9 +128,10 @@ export class RowCheck {
 
   async #overUniqueEntries(visit: (entry: EncodedKey, row: EncodedKey) => void): Promise<void> {
     const space = { ...this.#space, indexes: this.#space.indexes.filter((index) => index.isUnique) };
-    for await (const { rows } of this.#pagesOf(rowsOfSpace(space.name)))
+    for await (const { rows } of this.#pagesOf(rowsOfSpace(space)))
       for (const { key, value } of rows)
-        for (const entry of entriesIfKnown(space, key, value)?.keys() ?? []) visit(entry, key);
+        for (const [entry, found] of entriesIfKnown(space, key, value) ?? [])
+          if (mustBeUnique(found)) visit(entry, key);
   }
 
   async #duplicates(): Promise<DuplicateValue[]> {

@@ -13,8 +13,7 @@ import type { Handle } from '../../layers/handle.ts';
 import { staleAmong } from '../../layers/indexes/passes.ts';
 import type { OperationOptions } from '../../options.ts';
 import { firstMissedOf } from '../../ranges/index-coverage.ts';
-import { entriesOfIndex, rowsOfSpace, type ScannedPage, type StoredRow } from '../../ranges/scan.ts';
-import type { Selector } from '../../ranges/selector.ts';
+import { entriesOfIndexes, rowsOfSpace, type Scanned, type ScannedPage, type StoredRow } from '../../ranges/scan.ts';
 import { routerOf } from '../../router-of.ts';
 import { xxh32 } from '../../wire/placement/xxh32.ts';
 import { entriesIfKnown } from './row-plans.ts';
@@ -46,13 +45,14 @@ export class IndexComparison {
   }
 
   /** Entries that a write without the definition has left behind are no difference, because lookups skip them. */
-  async isEqual(pagesOf: (selectors: Selector[]) => AsyncIterable<ScannedPage>): Promise<boolean> {
+  async isEqual(pagesOf: (selectors: Scanned[]) => AsyncIterable<ScannedPage>): Promise<boolean> {
     const [db, space, index, calls] = [this.#db, this.#space, this.#index, this.#calls];
-    const entries = [entriesOfIndex(space.name, index.name)];
-    const rowOf = ({ value }: StoredRow): EncodedKey => rowKeyIn(space.name, decodeOf(index.stateKey, value)) ?? '';
+    const entries = entriesOfIndexes(space, [index.name]);
+    const rowOf = ({ key, value }: StoredRow): EncodedKey =>
+      rowKeyIn(index, key, decodeOf(index.stateKey, value)) ?? '';
     for await (const { rows } of pagesOf(entries)) for (const entry of rows) this.add(entry.key, rowOf(entry));
     if (this.#differing === 0) return true;
-    for await (const { rows, moment } of pagesOf(rowsOfSpace(space.name))) {
+    for await (const { rows, moment } of pagesOf(rowsOfSpace(space))) {
       const page = { rows: rows.filter(({ key }) => this.#mayDiffer(key)), moment };
       if ((await firstMissedOf(routerOf(db), { space, index }, page, calls)) !== undefined) return false;
     }

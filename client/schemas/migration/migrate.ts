@@ -3,6 +3,7 @@ import { inspect } from '../../inspect.ts';
 import { spaceOf } from '../../keys/space.ts';
 import type { Handle } from '../../layers/handle.ts';
 import type { AnySpace } from '../../layers/indexes/reindex.ts';
+import { reserveNames } from '../../layers/tenants/records.ts';
 import { checkOptions, flagOf, invalid } from '../../options.ts';
 import { reportingProgress } from '../../partial-work.ts';
 import { routerOf } from '../../router-of.ts';
@@ -47,6 +48,7 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
     const afterPage = (rows: number): void => onProgress?.({ phase: 'checking', rows, rewritten: 0 });
     return new RowCheck(db, target.space, { calls, dropFields, afterPage }).run();
   }
+  if (record.version === 0) await reserveNames(routerOf(db), defined, calls);
   const migration = new Migration(db, target, { calls, dropFields, onProgress });
   const { counts } = migration;
   return reportingProgress(

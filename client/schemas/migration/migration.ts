@@ -11,22 +11,31 @@ import type { Router } from '../../connection/routing.ts';
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { builtState, mayServe } from '../../keys/index-states.ts';
-import { stateKeyOf, type Index } from '../../keys/indexes.ts';
+import { stateKeyOf, type Index, type TenantFamily } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
-import { encodeKey } from '../../keys/keys.ts';
 import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import type { Handle } from '../../layers/handle.ts';
 import { removeStale, repairRows, type Job, type RowPlan } from '../../layers/indexes/passes.ts';
 import { definitionKey } from '../../layers/tables/definition.ts';
 import { markTableIndexes } from '../../layers/tables/index-mark.ts';
+import { finishErasure } from '../../layers/tenants/deletion.ts';
+import { publishStates } from '../../layers/tenants/records.ts';
 import type { OperationOptions } from '../../options.ts';
+import { requestHold } from '../../ranges/history-hold.ts';
 import { trustWaitMs } from '../../ranges/index-state.ts';
 import { forgetPlainWrites, forgetUse } from '../../ranges/index-warnings.ts';
 import { present, type Moment } from '../../ranges/instant.ts';
 import { asking } from '../../ranges/page-call.ts';
 import { Pager } from '../../ranges/pages.ts';
-import { entriesOfIndex, rowsOfSpace, scan, type ScannedPage, type StoredRow } from '../../ranges/scan.ts';
-import { select, type Selector } from '../../ranges/selector.ts';
+import {
+  entriesOfIndexes,
+  rowsOfSpace,
+  scan,
+  type Scanned,
+  type ScannedPage,
+  type StoredRow,
+} from '../../ranges/scan.ts';
+import { select } from '../../ranges/selector.ts';
 import { inHalves, inParallel, inSlices } from '../../ranges/steps.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction, VersionedValue } from '../../transaction/transaction.ts';
@@ -112,6 +121,8 @@ export class Migration {
       } catch (error) {
         if (error instanceof TableChanged) this.#target = await targetOf(this.#db, this.#space, this.#options.calls);
         else if (error instanceof Overtaken) await this.#follow();
+        else if (error instanceof DtpError && error.code === 'tenant-erased')
+          await finishErasure(this.#db, error.details['tenant'] as TenantFamily, this.#options.calls);
         else throw error;
       }
     }
@@ -144,6 +155,11 @@ export class Migration {
 
   /** No entry has a later version, and every further write of one gets a later version. */
   async #timestampOfEntries(): Promise<Pick<Moment, 'at' | 'line'>> {
+    if (this.#space.tenant !== undefined) {
+      // Local and global entries lie far apart, and any user may ask for the timestamp of all keys.
+      const { at, line } = await requestHold(this.#router, asking(this.#router, this.#options.calls), present);
+      return { at, line };
+    }
     const { range } = select(allEntriesOf(this.#space.name), this.#router.view.partitions);
     const scanned = { range, moment: present, flags: RangeFlag.keysOnly };
     const { at, line } = await new Pager(this.#router, asking(this.#router, this.#options.calls), scanned).next(1);
@@ -181,7 +197,8 @@ export class Migration {
       return wasNarrowed || names.some((name) => states.has(name));
     });
     if (mayBeTrusted === undefined) return;
-    if (mayBeTrusted) await pause(this.#router.environment, trustWaitMs);
+    // The process that has begun may have stopped before the readers of tenants could see its states.
+    await this.#awaitReaders(mayBeTrusted || (space.tenant !== undefined && begun !== undefined));
     const raised = (current: SpaceRecord): SpaceRecord | undefined =>
       current.version === record.version ? inForce(space, current, statusAtStart) : undefined;
     await changeRecord(this.#router, space.name, raised, calls);
@@ -229,13 +246,19 @@ export class Migration {
         closeIndexes(tx, space.name, states, { names: [...own, ...dropped], version: this.#version }),
       ] as const;
     });
-    if (wasOpen) await pause(this.#router.environment, trustWaitMs);
+    await this.#awaitReaders(wasOpen);
     await this.#advance({ ...this.#newProgress(built, dropped), phase: 'rewriting', inForceAt });
+  }
+
+  /** Call it after closing indexes. */
+  async #awaitReaders(mayBeTrusted: boolean): Promise<void> {
+    await publishStates(this.#db, this.#space, this.#options.calls);
+    if (mayBeTrusted) await pause(this.#router.environment, trustWaitMs);
   }
 
   async #rewrite(progress: Progress): Promise<void> {
     const job = this.#job('rewriting');
-    await this.#pass(progress, rowsOfSpace(this.#space.name), (page) => repairRows(job, page));
+    await this.#pass(progress, rowsOfSpace(this.#space), (page) => repairRows(job, page));
     await this.#advance({ ...progress, phase: 'cleaning', after: null, rows: this.counts.rows });
   }
 
@@ -244,7 +267,7 @@ export class Migration {
     const { at, line } = progress.inForceAt ?? present;
     const job = this.#job('cleaning');
     const names = space.indexes.map((index) => index.name);
-    await this.#pass(progress, this.#entriesOf(names), async ({ rows, moment }) => {
+    await this.#pass(progress, entriesOfIndexes(this.#space, names), async ({ rows, moment }) => {
       // The next step notices the restore.
       if (moment.line !== line) throw new Overtaken();
       // The first pass has renewed every entry that belongs to a row.
@@ -260,10 +283,11 @@ export class Migration {
   }
 
   async #drop(progress: Progress): Promise<void> {
+    await publishStates(this.#db, this.#space, this.#options.calls);
     const { transaction, stepRowsMax, stepsAtOnce, afterStep } = this.#job('dropping');
     const remove = (entries: readonly StoredRow[]): Promise<void> =>
       transaction(async (tx) => entries.forEach(({ key }) => tx.delete(decodeParts(key))));
-    await this.#pass(progress, this.#entriesOf(progress.dropped), ({ rows }) =>
+    await this.#pass(progress, entriesOfIndexes(this.#space, progress.dropped), ({ rows }) =>
       inParallel(inSlices(rows, stepRowsMax), stepsAtOnce, (entries) => inHalves(entries, remove).then(afterStep)),
     );
     await this.#advance({ ...progress, phase: 'done', after: null }, async (tx) => {
@@ -282,7 +306,7 @@ export class Migration {
   }
 
   /** Does the rest of a phase. It stores its progress beside the work, as often as one commit at a time allows. */
-  async #pass(progress: Progress, selectors: Selector[], work: (page: ScannedPage) => Promise<void>): Promise<void> {
+  async #pass(progress: Progress, selectors: Scanned[], work: (page: ScannedPage) => Promise<void>): Promise<void> {
     const from = progress.after === null ? undefined : Buffer.from(progress.after).toString('latin1');
     const keysOnly = progress.phase !== 'rewriting';
     let storing: Promise<void> | undefined;
@@ -427,13 +451,5 @@ export class Migration {
 
   #lacking({ indexes }: SpaceRecord): string[] {
     return indexes.map(({ name }) => name).filter((name) => !hasIndex(this.#space, name));
-  }
-
-  /** In the order of their keys, so that one cursor serves all. */
-  #entriesOf(names: readonly string[]): Selector[] {
-    const place = (name: string): string => encodeKey(stateKeyOf(this.#space.name, name));
-    return names
-      .toSorted((a, b) => (place(a) < place(b) ? -1 : 1))
-      .map((name) => entriesOfIndex(this.#space.name, name));
   }
 }

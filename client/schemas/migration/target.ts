@@ -17,6 +17,7 @@ export interface Target {
 }
 
 export async function targetOf(db: Handle, space: SpaceDefinition, calls: OperationOptions): Promise<Target> {
+  if (space.tenant !== undefined) return { space, tableVersion: undefined };
   try {
     const table = await db.entry<TableDefinition>(definitionKey(space.name), calls);
     if (table !== undefined) return { space: spaceOfTable(table.value, space), tableVersion: table.version };

@@ -48,11 +48,15 @@ export type Body = [
 /**
  * Atomic operations, flat: kind, key, operand, min, max. The operand and bounds are encoded values; null means no
  * bound. `expire` gives the stored value the operand's expiry, and `replace` gives the operand the stored value's.
- * `renew` writes the operand unless the key has another value, apart from the expiry.
+ * `renew` writes the operand unless the key has another value, apart from the expiry. The operands of `take` and `release`
+ * are entries of a global index: `take` writes one unless the key points into another tenant, and `release` deletes the key
+ * if it points to the same row.
  */
 export type Operations = (number | Key | Value)[];
-export const operationKinds = ['add', 'min', 'max', 'expire', 'replace', 'renew'] as const;
+export const operationKinds = ['add', 'min', 'max', 'expire', 'replace', 'renew', 'take', 'release'] as const;
 export type OperationKind = (typeof operationKinds)[number];
+export const isGlobalOperation = (kind: unknown): boolean =>
+  operationKinds[kind as number] === 'take' || operationKinds[kind as number] === 'release';
 /** A coordinator of a lower feature level does not know `expire` and `replace`. */
 export const levelOfExpiryOperations = 3;
 /** A coordinator of a lower feature level does not know `renew`. */

@@ -1,8 +1,9 @@
 /** Sends a client the result of its commit: exactly one response, whatever happens afterwards. */
 import type { ErrorCode } from '../../../client/wire/errors.ts';
 import { addNames } from '../../../client/wire/messages/fields.ts';
-import { AbortReason, Tag, type Message } from '../../../client/wire/messages/messages.ts';
+import { AbortReason, Tag, type Aborted, type Message } from '../../../client/wire/messages/messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
+import type { Client } from '../client.ts';
 import type { ReadFailure } from '../reads/quorum-reads.ts';
 import type { BlockedView } from '../recovery/blocked.ts';
 import type { CommitTrace } from './commit-trace.ts';
@@ -34,14 +35,17 @@ export class CommitAnswers {
     commit.answered = true;
     this.#options.trace.answered(commit, message);
     if (message[0] === Tag.aborted) this.#options.conflicts.aborted(commit, message);
-    commit.client.send(message);
+    commit.client.send(
+      message[0] === Tag.aborted && commit.operations !== null ? readable(message, commit.client) : message,
+    );
   }
 
   /** `version` is 0 for a read-only transaction, which has no commit timestamp. */
   committed(commit: PendingCommit, version: Version): void {
     const answer: Message = [Tag.committed, commit.request, version, !commit.isOverwritten];
     const { wantsResults, operations, body } = commit;
-    this.tell(commit, wantsResults ? withResults(answer, operationKeys(operations ?? []), body) : answer);
+    const keys = wantsResults ? operationKeys(operations ?? []).filter((key) => mayRead(commit.client, key)) : null;
+    this.tell(commit, keys === null ? answer : withResults(answer, keys, body));
     this.#options.leave(commit);
   }
 
@@ -76,4 +80,12 @@ export class CommitAnswers {
     else if (why === 'timeout') this.timedOut(commit);
     else this.aborted(commit, AbortReason.timeout, null, null);
   }
+}
+
+const mayRead = (client: Client, key: Key): boolean => client.mayRead?.(key) !== false;
+
+/** `take` and `release` need no right to read their keys, whose values name the rows of other tenants. */
+function readable([tag, request, reason, key, value, lease, fresh, ...names]: Aborted, client: Client): Aborted {
+  const rows = fresh?.filter((_, i) => mayRead(client, fresh[i - (i % 3)] as Key)) ?? null;
+  return [tag, request, reason, key, key === null || mayRead(client, key) ? value : null, lease, rows, ...names];
 }

@@ -12,11 +12,13 @@ import { parseBody, type ParsedBody } from '../body.ts';
 import type { HybridClock } from '../clock.ts';
 import type { CommitProtocol } from '../protocols/protocol.ts';
 import { protocols } from '../protocols/registry.ts';
+import type { SpaceRules } from '../space-rules.ts';
 import { placeFor, type Place } from './key-queue.ts';
 import { operationKeys } from './operations.ts';
 import { bodyBytesMax, tooLarge } from './pending-commit.ts';
 
 export interface CommitValidationOptions {
+  readonly spaceRules: Pick<SpaceRules, 'erasureKeysOf'>;
   readonly topology: Topology;
   readonly clock: Pick<HybridClock, 'fault'>;
   readonly store: Pick<Store, 'admission' | 'ownIdentity'>;
@@ -91,7 +93,12 @@ export class CommitValidation {
     if (operands.some((key) => body.writeKeys.includes(key))) {
       return refused('invalid-argument', 'the transaction both writes a key and applies an atomic operation to it');
     }
-    const place = placeFor(body.readKeys, operands.length === 0 ? body.writeKeys : body.writeKeys.concat(operands));
+    // With their marks in the queue, the writers of a tenant cannot starve its erasure.
+    const marks = this.#options.spaceRules.erasureKeysOf(body, operations);
+    const place = placeFor(
+      marks.length === 0 ? body.readKeys : body.readKeys.concat(marks),
+      operands.length === 0 ? body.writeKeys : body.writeKeys.concat(operands),
+    );
     if (bytes.length > bodyBytesMax || place.keys.length > limits.transactionKeysMax) return refused(...tooLarge);
     const down =
       groupDown(topology, isStaying, place.keys) ??

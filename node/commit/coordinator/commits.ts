@@ -411,9 +411,8 @@ export class Commits {
     fixExpiries(commit, clock, topology.partitionOf);
     const { number, protocolNumber, protocol, bytes, body, isAlone, isRecorded, deadlineAtMs } = commit;
     if (topology.hasMoved(body.partitions, commit.epoch)) return this.#lost(commit, moved);
-    if (isRecorded && bytes.length + (this.#options.recorder?.extraBytes(body) ?? 0) > bodyBytesMax) {
+    if (isRecorded && bytes.length + (this.#options.recorder?.extraBytes(body) ?? 0) > bodyBytesMax)
       return this.#answers.failed(commit, ...tooLargeToRecord);
-    }
     for (const version of body.readVersions) clock.observeClaim(version);
     const isFollowed = this.#batches.add({
       number, epoch: commit.epoch, protocolNumber, protocol, bytes, body, isAlone, isRecorded, deadlineAtMs,
@@ -460,6 +459,7 @@ export class Commits {
       return this.#answers.failed(commit, 'unavailable', damage ?? inabilities[reason]);
     }
     this.#waiting.releaseCapacity(commit);
+    if (reason === AbortReason.stale && key !== null && this.#operations.endsAtErasure(commit, key)) return;
     const { keys } = commit.place;
     if (key !== null && holder !== null) affinity.met(key, keys, holder);
     const isContended = known === null && (reason === AbortReason.stale || reason === AbortReason.conflict);

@@ -3,7 +3,9 @@
  * transfer is one call and never a retry. An absent key counts as zero (add) or as the operand (min, max).
  * `expire` and `replace` change only the expiry or only the value, and do not decode it.
  */
+import { targetOf } from '../../../client/formats/index-entry.ts';
 import { DtpError } from '../../../client/wire/errors.ts';
+import { familyOf } from '../../../client/wire/placement/families.ts';
 import {
   dueMsOf, expiryBytes, ExpiryKind, hasExpiry, withExpiry, withExpiryOf, withoutExpiry,
 } from '../../../client/wire/values/expiry.ts';
@@ -42,11 +44,11 @@ export function operationKeys(operations: Operations): Key[] {
   return distinct(keys);
 }
 
-/** Whether one of the operations is a `replace` or a `renew`. Its caller is told the version, as that of a `set` is. */
+/** Whether one of the operations writes a whole value. Its caller is told the version, as that of a `set` is. */
 export function replacesValue(operations: Operations): boolean {
   for (let i = 0; i < operations.length; i += operationStride) {
     const kind = operationKinds[operations[i] as number];
-    if (kind === 'replace' || kind === 'renew') return true;
+    if (kind === 'replace' || kind === 'renew' || kind === 'take' || kind === 'release') return true;
   }
   return false;
 }
@@ -73,6 +75,17 @@ export function applyOperations(operations: Operations, entryOf: (key: Key) => {
       continue;
     }
     const stored = present === entry.value ? entry : null;
+    if (operationKinds[kind] === 'take') {
+      const holder = targetOf(present);
+      if (holder !== null && familyOf(holder) !== familyOf(targetOf(operandBytes) ?? '')) return clash(AbortReason.operand);
+      writes.set(key, operandBytes);
+      continue;
+    }
+    if (operationKinds[kind] === 'release') {
+      const isOfOtherRow = present !== null && targetOf(present) !== targetOf(operandBytes);
+      writes.set(key, isOfOtherRow ? expiringLike(present, stored, withoutExpiry(present)) : null);
+      continue;
+    }
     const own = schemaVersionOf(operandBytes);
     const row = present === null ? own : schemaVersionOf(present);
     const replacement = operationKinds[kind] === 'replace' && row.version > own.version ? overNewerRow(operandBytes, present) : operandBytes;

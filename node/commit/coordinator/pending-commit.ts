@@ -1,7 +1,7 @@
 /** A client's request to commit, from its arrival to its answer, and the place in the queue that goes with it. */
 import type { HoldRows } from '../../../client/formats/holds.ts';
 import { limits } from '../../../client/wire/limits.ts';
-import type { Operations } from '../../../client/wire/messages/transaction.ts';
+import type { Key, Operations } from '../../../client/wire/messages/transaction.ts';
 import type { ParsedBody } from '../body.ts';
 import type { Refusal } from './coordination.ts';
 import type { Place } from './key-queue.ts';
@@ -75,6 +75,8 @@ export interface PendingCommit {
   /** See `BatchMember`. */
   checkedAt: number | undefined;
   hold?: HoldStep;
+  /** The erasure marks that must be absent, because it stores values in their tenants. */
+  erasureKeys?: readonly Key[];
   bytes: Uint8Array;
   body: ParsedBody;
   place: Place;

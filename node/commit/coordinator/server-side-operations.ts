@@ -1,8 +1,10 @@
 /**
  * Commits with atomic operations (operations.ts). The operations are applied to the current values when the
  * commit reaches the head of the queue, and the results are committed as ordinary writes. A write that might
- * replace a row of a newer schema version (space-checks.ts) needs the current value too.
+ * replace a row of a newer schema version (space-checks.ts) needs the current value too. A write to a tenant gets a read
+ * by which the replicas validate that the tenant is not erased.
  */
+import { isErasureKey } from '../../../client/formats/tenant-keys.ts';
 import { AbortReason } from '../../../client/wire/messages/messages.ts';
 import type { Key } from '../../../client/wire/messages/transaction.ts';
 import type { Topology } from '../../membership/topology.ts';
@@ -46,8 +48,31 @@ export class ServerSideOperations {
   run(commit: PendingCommit): void {
     const guarded = this.#spaces.check(commit);
     if (guarded === null) return;
-    if (commit.operations === null && guarded.size === 0) this.#options.steps.start(commit);
+    const marks = this.#erasureKeysOf(commit);
+    // Only the replicas' check is needed. This one keeps a late writer from aborting the batches of others.
+    const erased = marks.find((mark) => (localEntries([mark], this.#options)?.[0]?.value ?? null) !== null);
+    if (erased !== undefined) this.#options.steps.lost(commit, { reason: AbortReason.stale, key: erased });
+    else if (commit.operations === null && guarded.size + marks.length === 0) this.#options.steps.start(commit);
     else this.#apply(commit, guarded);
+  }
+
+  /** Ends a commit that has lost on the erasure mark of a tenant that it writes. Returns false for any other key. */
+  endsAtErasure(commit: PendingCommit, key: Key): boolean {
+    if (!isErasureKey(key) || commit.erasureKeys?.includes(key) !== true) return false;
+    const { reads, answers } = this.#options;
+    const answer = ([mark]: ReadEntry[]): void =>
+      mark?.value === null
+        ? answers.aborted(commit, AbortReason.stale, key, null)
+        : this.#spaces.refuseErased(commit, key);
+    reads.get([key], commit.deadlineAtMs, answer, (why) => answers.readFailed(commit, why));
+    return true;
+  }
+
+  #erasureKeysOf(commit: PendingCommit): readonly Key[] {
+    const { spaceRules, spaceRecords } = this.#options;
+    const marks = spaceRules.erasureKeysOf(commit.body, commit.operations);
+    if (marks.length === 0) return marks;
+    return (commit.erasureKeys = spaceRecords().isOfRestore(commit) ? [] : marks);
   }
 
   #apply(commit: PendingCommit, guarded: Guarded): void {
@@ -102,6 +127,7 @@ export class ServerSideOperations {
     if (applied.clash !== null) return this.#confirmClash(commit, applied.clash);
     // Nothing in the batch may follow a replaced value: the key must hold it at the commit's version.
     const operands = replacesValue(commit.operations ?? []) ? [] : operationKeys(commit.operations ?? []);
+    for (const mark of commit.erasureKeys ?? []) applied.reads.set(mark, 0);
     const bytes = bodyWith(commit.body, applied, topology.partitionOf);
     if (typeof bytes === 'string') return steps.lost(commit, { reason: AbortReason.stale, key: bytes });
     // The stored value may be far larger than the operand, and too large for any message.

@@ -6,16 +6,25 @@ import {
   tableKeyOf,
   type SpaceId,
 } from '../../../client/formats/space-record.ts';
+import { isLocalEntry, isTenantInternal, tenantSpaceIdOf } from '../../../client/formats/tenant-keys.ts';
 import type { ErrorCode } from '../../../client/wire/errors.ts';
 import { addNames } from '../../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../../client/wire/messages/messages.ts';
 import { levelOfSchemaVersions, type SpaceRefusal } from '../../../client/wire/messages/space-messages.ts';
-import { operationKinds, operationStride, type Key, type Value } from '../../../client/wire/messages/transaction.ts';
+import {
+  isGlobalOperation,
+  operationKinds,
+  operationStride,
+  type Key,
+  type Value,
+} from '../../../client/wire/messages/transaction.ts';
+import { familyOf } from '../../../client/wire/placement/families.ts';
 import { isFeatureKey } from '../../../client/wire/placement/feature-range.ts';
 import { schemaVersionOf } from '../../../client/wire/values/schema-version.ts';
 import type { SpaceRule, SpaceRules } from '../space-rules.ts';
 import type { CommitAnswers } from './commit-answers.ts';
 import type { PendingCommit } from './pending-commit.ts';
+import { isGlobalEntry, nameClashOf } from './tenant-checks.ts';
 
 /** What the checks need from node/schemas/service.ts. */
 export interface SpaceRecords {
@@ -51,6 +60,7 @@ export class SpaceChecks {
     // The node's own commits delete expired keys, or write keys of no space.
     if (client.level === undefined) return unguarded;
     commit.checkedAt = spaceRules.generation;
+    if (!this.#admitsLookups(commit)) return null;
     let guarded: Map<Key, Value> | undefined;
     let checkedTable: SpaceRule | undefined;
     const operationCount = (operations?.length ?? 0) / operationStride;
@@ -59,12 +69,24 @@ export class SpaceChecks {
       const key = (at < 0 ? body.writeKeys[i] : operations?.[at + 1]) as Key;
       const value = (at < 0 ? body.writeValues[i] : operations?.[at + 2]) as Value;
       const { version } = schemaVersionOf(value);
-      if (version === 1 && spaceRules.size === 0) continue;
+      const isGlobal = at >= 0 && isGlobalOperation(operations?.[at]);
+      if (version === 1 && spaceRules.size === 0 && !isGlobal) continue;
       if (spaceRecords().isOfRestore(commit)) return unguarded;
       const rule = spaceRules.ruleOf(key);
       const isExpiry = at >= 0 && operationKinds[operations?.[at] as number] === 'expire';
-      const rowVersion = value === null || isExpiry || (version === 1 && isFeatureKey(key)) ? undefined : version;
+      const isEntry = isFeatureKey(key) || (rule?.record.isOfTenant === true && isTenantInternal(key));
+      const rowVersion = value === null || isExpiry || (version === 1 && isEntry) ? undefined : version;
+      if (rule !== undefined && !this.#admitsName(commit, key, rule)) return null;
       if (!this.#admits(commit, key, rule, rowVersion)) return null;
+      if (isGlobal && !isGlobalEntry(key, value, rule)) {
+        const code = rule === undefined ? 'not-ready' : 'invalid-argument';
+        this.#options.answers.failed(
+          commit,
+          code,
+          'the key of take or release is not in a global index that this node knows',
+        );
+        return null;
+      }
       if (value !== null && !this.#admitsEntry(commit, key, rule)) return null;
       if (rule?.record.hasTableIndexes === true && rule !== checkedTable && !isIndexKey(key)) {
         if (!this.#admitsItem(commit, key, rule)) return null;
@@ -78,11 +100,43 @@ export class SpaceChecks {
   }
 
   /** `stored` is the current value of the key. */
-  refuseRow(commit: PendingCommit, reason: Exclude<SpaceRefusal, 'claim' | 'table'>, key: Key, stored: Value): void {
-    const name = spaceNameOfId(spaceIdOfKey(key) ?? '');
+  refuseRow(commit: PendingCommit, reason: 'newer-row' | 'older-row', key: Key, stored: Value): void {
+    const name = this.#options.spaceRules.ruleOf(key)?.name ?? spaceNameOfId(spaceIdOfKey(key) ?? '');
     const which = reason === 'newer-row' ? 'newer than this write' : 'too old for this operation';
     const problem = `A row of space "${name}" has schema version ${schemaVersionOf(stored).version}, which is ${which}.`;
     this.#refuse(commit, `${problem} ${remedy}`, { space: name, reason, key });
+  }
+
+  refuseErased(commit: PendingCommit, key: Key): void {
+    this.#refuse(commit, 'The tenant is erased.', {
+      space: spaceNameOfId(spaceIdOfKey(key) ?? ''),
+      reason: 'erased',
+      key,
+    });
+  }
+
+  /** Under a later version, writers may have left out the index. Outside tenants, the commit validates the index's state instead. */
+  #admitsLookups(commit: PendingCommit): boolean {
+    for (const { from } of commit.body.ranges) {
+      const rule = isLocalEntry(from) ? this.#options.spaceRules.ruleOf(from) : undefined;
+      const claim = rule === undefined ? 0 : claimOf(commit, rule);
+      if (rule === undefined || claim === 0 || claim >= rule.record.version) continue;
+      const problem = `Schema version ${rule.record.version} of space "${rule.name}" was put into force after a lookup.`;
+      this.#refuse(commit, problem, { space: rule.name, reason: 'lookup', key: familyOf(from) ?? from });
+      return false;
+    }
+    return true;
+  }
+
+  #admitsName(commit: PendingCommit, key: Key, rule: SpaceRule): boolean {
+    const problem = nameClashOf(key, rule);
+    if (problem === undefined) return true;
+    // A client that claims a version of the key's space has read a record that has not reached this node.
+    const space = tenantSpaceIdOf(key);
+    if (space !== undefined && claimOf(commit, { name: spaceNameOfId(space) }) > 0)
+      this.#options.answers.failed(commit, 'not-ready', 'this node does not know that schema version yet');
+    else this.#refuse(commit, problem, { space: rule.name, reason: 'tenant', key });
+    return false;
   }
 
   #admits(commit: PendingCommit, key: Key, rule?: SpaceRule, rowVersion?: number): boolean {
@@ -97,7 +151,10 @@ export class SpaceChecks {
         'cannot be written through a plain key, an older definition or an older client.';
       this.#refuse(commit, `${problem} ${remedy}`, { space: name, reason: 'claim', key });
     } else if ((rowVersion ?? 1) > (rule?.record.newestRow ?? 1) && spaceIdOfKey(key) !== undefined)
-      answers.failed(commit, ...spaceRecords().admitRows(spaceIdOfKey(key) as SpaceId, rowVersion as number));
+      answers.failed(
+        commit,
+        ...spaceRecords().admitRows(rule?.id ?? (spaceIdOfKey(key) as SpaceId), rowVersion as number),
+      );
     else return true;
     return false;
   }
@@ -127,7 +184,7 @@ export class SpaceChecks {
   }
 }
 
-function claimOf({ names: { claims } }: PendingCommit, { name }: SpaceRule): number {
+function claimOf({ names: { claims } }: PendingCommit, { name }: Pick<SpaceRule, 'name'>): number {
   if (!Array.isArray(claims)) return Number(claims) || 0;
   for (let i = 0; i < claims.length; i += 2) if (claims[i] === name) return Number(claims[i + 1]) || 0;
   return 0;

@@ -76,7 +76,7 @@ export class Lister {
     this.#scans = new Scans({ ...shared, hedgeMs: Number.POSITIVE_INFINITY });
     this.#answers = new ScanAnswers({
       turnBudget: { run: (read) => read() },
-      spaceRules: { isInForce: () => false },
+      spaceRules: { isInForce: () => false, earliestSnapshotOf: () => 0 },
       ...shared,
       gate: new VoteGate(topology.self, ledger.histories.identities),
       closedTimestamps: {

@@ -70,7 +70,7 @@ export class Members {
       for (const index of indexes)
         for (const key of index.entriesOf(write.key, memberOf(write)).keys()) {
           const isOwn = (entry: Write | undefined): boolean =>
-            rowKeyIn(index.space, valueOf(entry)) === write.key && dueOf(entry!) === dueOf(write);
+            rowKeyIn(index, key, valueOf(entry)) === write.key && dueOf(entry!) === dueOf(write);
           const history = this.#commits.writesOf(key).filter(({ version }) => version <= write.version);
           const own = history.findLastIndex(isOwn);
           if (own < 0 || history[own + 1]?.commit.isExpiry === false)

@@ -129,6 +129,8 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.restoreSpaces]: [Tag.restoreSpaces, 1, '', 'user', ['ticket', Uint8Array.of(1)]],
   [Tag.spaceIs]: [Tag.spaceIs, 1, timestamp, Uint8Array.of(1)],
   [Tag.spaceProbe]: [Tag.spaceProbe, 'ticket', timestamp],
+  [Tag.spaceCopyWanted]: [Tag.spaceCopyWanted, 1, 2, 'org/ticket'],
+  [Tag.spaceCopy]: [Tag.spaceCopy, 1, timestamp, null],
   [Tag.spaceReady]: [Tag.spaceReady, 'ticket', timestamp],
   [Tag.ledgerProbe]: [Tag.ledgerProbe, timestamp],
   [Tag.ledgerReady]: [Tag.ledgerReady, timestamp],

@@ -35,7 +35,7 @@ export const admittingBugs: readonly PlantedBug[] = [
     name: 'operations-unchecked',
     trial: 'matrix',
     wrong: 'The keys of atomic operations are not checked for permission.',
-    patches: [{ module: needs, find: 'operationKeys($operations)', replace: 'operationKeys([])' }],
+    patches: [{ module: needs, find: 'operationSubjects($operations)', replace: 'operationSubjects([])' }],
   },
   {
     name: 'end-of-range-unchecked',

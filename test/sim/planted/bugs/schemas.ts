@@ -82,8 +82,8 @@ export const schemaBugs: readonly PlantedBug[] = [
   ),
   inModel('families-not-migrated', 'A migration rewrites and indexes only the plain keys of a space.', {
     module: migration,
-    find: 'rowsOfSpace(this.$space.name)',
-    replace: 'rowsOfSpace(this.$space.name).slice(0, 1)',
+    find: 'rowsOfSpace(this.$space)',
+    replace: 'rowsOfSpace(this.$space).slice(0, 1)',
   }),
   inModel('killed-migration-skipped', 'A migration whose version is in force counts as finished.', {
     module: migration,

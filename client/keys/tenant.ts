@@ -1,0 +1,102 @@
+/** Tenants: families that hold the rows and index entries of several spaces. formats/tenant-keys.ts has their layout. */
+import { invalid } from '../options.ts';
+import type { PlainPart } from './key-parts.ts';
+import { encodeKey, type Key } from './keys.ts';
+import type { Schema } from './schema.ts';
+import { definitionFrom, familyOfTenant, schemaVersionFor, spaceFrom } from './space.ts';
+import type { KeyMaker, Lookups, Parts, Selecting, SpaceDefinition, SpaceOptions, TypedKey } from './space.ts';
+import { selectedTenant, type SelectedTenant } from './tenant-selector.ts';
+
+/** Selects the rows of one tenant in all of its spaces. It is also the prefix for the tenant's role. */
+export type TenantSelector<Id extends PlainPart[] = PlainPart[]> = readonly [tenant: readonly [name: string, ...Id]];
+
+/** The key of a row in a tenant. */
+export type TenantKey<Id extends PlainPart[], RowId extends PlainPart[]> = readonly [
+  tenant: readonly [name: string, ...Id],
+  space: string,
+  ...RowId,
+];
+
+export interface TenantSpaceOptions<
+  Value,
+  Name extends string = string,
+  Global extends string = Name,
+> extends SpaceOptions<Value, Name> {
+  /** The schema version, from 1 to 65,535. Raise it with every change of the schema or the indexes. Default: 1. */
+  version?: number | undefined;
+  /** The indexes that also span all tenants. One that is in `unique` too is unique among all of them. By default there are none. */
+  global?: readonly Global[] | undefined;
+}
+
+/** A space within one tenant. It makes keys, and selects the tenant's rows of the space. */
+export interface SpaceInTenant<
+  Value,
+  Input,
+  Name extends string,
+  Id extends PlainPart[],
+  RowId extends PlainPart[],
+> extends KeyMaker<Value, Input, RowId, TenantKey<Id, RowId>> {
+  /** The lookups within the tenant, by index name. */
+  readonly by: Lookups<Value, Name, TenantKey<Id, RowId>>;
+}
+
+/** A space that every tenant has. */
+export interface TenantSpace<
+  Value,
+  Input = Value,
+  Name extends string = never,
+  Global extends string = never,
+  Id extends PlainPart[] = PlainPart[],
+  RowId extends PlainPart[] = PlainPart[],
+> {
+  /** The space within one tenant: `ticket.in('acme')(17)` is the key `[['org', 'acme'], 'ticket', 17]`. */
+  in(...id: Id): SpaceInTenant<Value, Input, Name, Id, RowId>;
+  /** Selects the rows of the space in all tenants. */
+  readonly all: () => Parts & Selecting<Value, TenantKey<Id, RowId>>;
+  /** Gives a plain key its space back, for example one from a job's message. A key outside the space is refused. */
+  from(key: Key): TypedKey<Value, Input, TenantKey<Id, RowId>>;
+  /** The lookups across all tenants, by the name of a global index. */
+  readonly by: Lookups<Value, Global, TenantKey<Id, RowId>>;
+  /** The same space, with types for the parts of its keys: `withKey<[id: number]>()`. */
+  withKey<Typed extends PlainPart[]>(): TenantSpace<Value, Input, Name, Global, Id, Typed>;
+}
+
+/** The tenants of one name. Called with an id, it selects one of them. */
+export interface Tenant<Id extends PlainPart[] = PlainPart[]> {
+  (...id: Id): TenantSelector<Id>;
+  /** Defines a space in every tenant, with the arguments of `space`. */
+  space<Value>(name: string): TenantSpace<Value, Value, never, never, Id>;
+  space<Input, Output, Name extends string = never, Global extends Name = never>(
+    name: string,
+    schema: Schema<Input, Output>,
+    options?: TenantSpaceOptions<Output, Name, Global>,
+  ): TenantSpace<Output, Input, Name, Global, Id>;
+  space<Value, Name extends string = string, Global extends Name = Name>(
+    name: string,
+    options: TenantSpaceOptions<Value, Name, Global>,
+  ): TenantSpace<Value, Value, Name, Global, Id>;
+}
+
+/**
+ * Defines tenants, such as the customers of a service. All rows and index entries of one tenant are on one replica group.
+ *
+ * @example
+ * const org = tenant<[id: string]>('org');
+ * const ticket = org.space<{ status: string }>('ticket', { by: { status: (t) => t.status } });
+ * await db.set(ticket.in('acme')(17), { status: 'open' });
+ */
+export function tenant<Id extends PlainPart[] = PlainPart[]>(name: string): Tenant<Id> {
+  if (typeof name !== 'string' || name.includes('/')) throw invalid('name', 'a string without a slash', name);
+  const spaces = new Map<string, SpaceDefinition>();
+  const select = (...id: PlainPart[]): Parts => {
+    const family = familyOfTenant(name, id);
+    const value: SelectedTenant = { family, encoded: encodeKey([family]), spaces };
+    return Object.defineProperty([family], selectedTenant, { value });
+  };
+  const space = (own: string, second?: object, third?: object): unknown => {
+    const definition = definitionFrom(own, second, third, name);
+    if (schemaVersionFor(definition).version >= schemaVersionFor(spaces.get(own)).version) spaces.set(own, definition);
+    return spaceFrom(definition);
+  };
+  return Object.assign(select, { space }) as unknown as Tenant<Id>;
+}

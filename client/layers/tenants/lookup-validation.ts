@@ -1,0 +1,44 @@
+/**
+ * A transaction's lookup is right only if the index is still maintained when the transaction commits. Outside tenants, the commit
+ * validates the index's state key. That key is on another replica group than a tenant, so these checks take its place.
+ */
+import type { Router } from '../../connection/routing.ts';
+import { serves, type BuiltState } from '../../keys/index-states.ts';
+import type { LookupDefinition } from '../../keys/space.ts';
+import { isStillTrusted, notBuilt, readTrust, type Trust } from '../../ranges/index-state.ts';
+import { present } from '../../ranges/instant.ts';
+import type { Transaction } from '../../transaction/transaction.ts';
+import { joinedAttempts } from '../../transaction/turn.ts';
+import { NEWEST } from '../../wire/messages/range-messages.ts';
+
+/** `trust` is null if the index is not built, and the tenant had no rows in the space. */
+export async function validateLookup(
+  router: Router,
+  tx: Transaction,
+  lookup: LookupDefinition,
+  trust: Trust | null,
+): Promise<void> {
+  const { space, index, family = [] } = lookup;
+  const attempt = tx.attempt();
+  const runAgain = (): void => attempt.retry(notBuilt(lookup, undefined, present));
+  if (trust === null) {
+    const rows = await tx.lists.list([family, space.tenant?.space as string], { keysOnly: true }).toArray();
+    if (rows.some(({ version }) => version > 0)) runAgain();
+    return;
+  }
+  // The nodes refuse a commit that writes if another version is in force by then.
+  tx.claimForDefinition(space, trust.inForce ?? (trust.state as BuiltState).version);
+  if (tx.moment.at !== NEWEST) return;
+  attempt.beforeCommit('rows', async (closing) => {
+    // A transaction that only reads takes effect now, after its last read.
+    const calls = (): { signal: AbortSignal } => ({ signal: attempt.signal });
+    if (
+      !isStillTrusted(router, trust) &&
+      (await readTrust(router, lookup, present, calls()))?.version !== trust.version
+    )
+      return runAgain();
+    if (!joinedAttempts.has(attempt)) return;
+    // A hold can outlast the version that it has claimed, so it holds the state too.
+    if (!serves(await closing.get(index.stateKey), lookup)) runAgain();
+  });
+}

@@ -1,0 +1,49 @@
+/** What follows from rights on a tenant, so that its role needs no prefix that other tenants share. */
+import { targetOf } from '../../client/formats/index-entry.ts';
+import {
+  indexStart,
+  isIndexKey,
+  prefixesOfSpace,
+  spaceIdOfKey,
+  type SpaceId,
+} from '../../client/formats/space-record.ts';
+import { prefixOfTenants, tenantIdOf } from '../../client/formats/tenant-keys.ts';
+import { each } from '../../client/wire/messages/flat.ts';
+import {
+  isGlobalOperation,
+  operationStride,
+  type Key,
+  type Operations,
+  type Value,
+} from '../../client/wire/messages/transaction.ts';
+import type { SpaceRules } from '../commit/space-rules.ts';
+import type { Rights } from './rights.ts';
+
+export type KnownSpaces = Pick<SpaceRules, 'get' | 'isTenant'>;
+
+/** The prefixes of the space's rows. A name without a record may become either kind of space, so it has two sets. */
+export function possiblePrefixesOf(space: SpaceId, known: KnownSpaces): Key[][] {
+  const [tenant, record] = [tenantIdOf(space), known.get(space)?.record];
+  if (tenant === undefined || (record !== undefined && record.isOfTenant !== true)) return [prefixesOfSpace(space)];
+  return record === undefined ? [prefixesOfSpace(space), [prefixOfTenants(tenant)]] : [[prefixOfTenants(tenant)]];
+}
+
+/** Whether the user may write all rows of the space. */
+export function ownsSpace(space: SpaceId, rights: Rights, known: KnownSpaces): boolean {
+  const [prefixes = [], ofTenants] = possiblePrefixesOf(space, known);
+  return (ofTenants !== undefined && known.isTenant(tenantIdOf(space)) ? ofTenants : prefixes).every(rights.mayWrite);
+}
+
+/** The state of an index says only which definition has built it. */
+export function isStateOfOwnTenant(key: Key, rights: Rights, known: KnownSpaces): boolean {
+  const space = isIndexKey(key) ? spaceIdOfKey(key) : undefined;
+  if (space === undefined || !key.startsWith(`${indexStart}\x02${space}\0\0`)) return false;
+  return known.get(space)?.record.isOfTenant === true && rights.mayUseSome(prefixOfTenants(tenantIdOf(space) ?? ''));
+}
+
+/** The keys on which operations need rights. For an entry of a global index that is its row, and the coordinator checks the entry. */
+export function operationSubjects(operations: Operations): Key[] {
+  return [...each<[number, Key, Value, Value, Value]>(operations, operationStride)].map(([kind, key, operand]) =>
+    isGlobalOperation(kind) && isIndexKey(key) ? (targetOf(operand) ?? key) : key,
+  );
+}
