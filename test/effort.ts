@@ -21,6 +21,8 @@ const efforts = {
   'idle minutes of a backup': [5, 60],
   'segments of a stream': [3_000, 100_000],
   'histories of a schema': [6, 500],
+  'histories of tenants': [2, 500],
+  'lookups in tenants': [2, 500],
   'indexes under faults': [3, 60],
   'ordered jobs under faults': [1, 10],
   'hostile clients': [1, 50],

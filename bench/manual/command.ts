@@ -9,7 +9,7 @@ import { presentCheckout } from '../runner/builds.ts';
 import { machine } from '../usage.ts';
 import { failures, growth, idle, orderEntry, stores } from './cluster-tables.ts';
 import { embedded, encryption, joins, queues, workflows } from './feature-tables.ts';
-import { networks, scale } from './model-tables.ts';
+import { applications, networks, realTenants, scale } from './model-tables.ts';
 import { realOverload, simulatedOverload } from './overload-tables.ts';
 import { publish, render } from './pages.ts';
 import { originOfCheckout, Results } from './results.ts';
@@ -29,6 +29,7 @@ export const tables: readonly Table[] = [
   stores,
   realOverload,
   growth,
+  realTenants,
   failures,
   idle,
   embedded,
@@ -39,6 +40,7 @@ export const tables: readonly Table[] = [
   networks,
   simulatedOverload,
   scale,
+  applications,
 ];
 
 const groups = ['real', 'simulated'];

@@ -1,8 +1,9 @@
-/** The tables about simulated cluster sizes and distances. */
+/** The tables about cluster sizes and simulated distances. */
 import { clients, layouts, slowDiskMs, slowLinkMs } from '../networks/layout.ts';
 import { missesGoal, type Cell } from '../networks/simulated.ts';
 import type { ModelFigures } from '../scale/model.ts';
 import type { OperationName } from '../scale/operations.ts';
+import { tenantRows, type TenantFigures } from '../scale/real-tenants.ts';
 import { modelPicture } from '../scale/report.ts';
 import { distinct, figure, markdownTable, type Section, type Table } from './section.ts';
 
@@ -14,6 +15,9 @@ const operationTitles: Partial<Record<OperationName, string>> = {
   transfer: 'Transfer without contention',
   job: 'Job with `job.done`, in one queue',
   'tuned-order-entry': 'Tuned order entry, a warehouse and two callers per node',
+  'tenant-order-entry': 'Order entry with tenants',
+  'help-desk': 'Help desk with families, four customers and eight callers per node',
+  'tenant-help-desk': 'Help desk with tenants',
 };
 
 const modelled = (name: string, operations: readonly OperationName[], seconds: number): Section => ({
@@ -29,7 +33,6 @@ export const scale: Table<{ model: ModelFigures[] }> = {
   sections: [
     modelled('keys', ['get', 'put', 'family-list', 'list'], 50),
     modelled('transactions', ['transfer', 'job'], 50),
-    modelled('order-entry', ['tuned-order-entry'], 90),
   ],
   text: (reports) => {
     const all = reports.flatMap(({ model }) => model);
@@ -40,6 +43,32 @@ export const scale: Table<{ model: ModelFigures[] }> = {
     return markdownTable(['modelled calls/s', ...distinct(all.map(({ nodes }) => `${nodes} nodes`))], rows);
   },
   plot: (reports) => modelPicture(reports.flatMap(({ model }) => model)),
+};
+
+export const applications: typeof scale = {
+  name: 'applications',
+  isSimulated: true,
+  sections: [
+    modelled('order-entry', ['tuned-order-entry', 'tenant-order-entry'], 130),
+    modelled('help-desk', ['help-desk', 'tenant-help-desk'], 90),
+  ],
+  text: scale.text,
+};
+
+export const realTenants: Table<{ tenants: TenantFigures[] }> = {
+  name: 'tenants',
+  sections: [
+    {
+      name: 'tenants',
+      command: 'scale --part tenants --warm-seconds 15',
+      trial: '--warm-seconds 0 --turns 1',
+      seconds: 180,
+    },
+  ],
+  text: ([{ tenants }]) => {
+    const [head, ...rows] = tenantRows(tenants);
+    return markdownTable(head, rows);
+  },
 };
 
 const faultTitles = {

@@ -1,4 +1,4 @@
-/** The order-entry application on dtp-cluster. It uses only the public API of 0.4.0. */
+/** The order-entry application on dtp-cluster. Without tenants, it uses only the public API of 0.4.0. */
 import type { Database, Transaction } from '../../client/index.ts';
 import { upTo, type Application, type Audit, type InputOf, type Inputs, type Someone } from './inputs.ts';
 import { Rows, type Customer, type Library, type Line, type Order, type Style } from './rows.ts';
@@ -9,11 +9,13 @@ type Reader = Pick<Transaction, 'get' | 'getMany' | 'list'>;
 export class OrderEntry implements Application {
   readonly rows: Rows;
   readonly #db: Database;
+  readonly #tenants: Library['tenants'];
   readonly #inputs: Inputs;
 
   constructor(library: Library, db: Database, style: Style, inputs: Inputs) {
     this.rows = new Rows(library, style, inputs);
     this.#db = db;
+    this.#tenants = library.tenants;
     this.#inputs = inputs;
   }
 
@@ -28,7 +30,7 @@ export class OrderEntry implements Application {
       const [[, home], o, items, stocks] = await Promise.all([
         tx.getMany([warehouse(w), district(w, d), customer(w, d, c)]),
         this.#nextOrder(tx, w, d),
-        tx.getMany(lines.map(({ i }) => item(i))),
+        this.#tenants ? lines.map(({ i }) => this.#tenants?.item(i)) : tx.getMany(lines.map(({ i }) => item(i))),
         tx.getMany(lines.map(({ from, i }) => stock(from, i))),
       ]);
       if (isTuned) tx.set(nextOrder(w, d), o + 1);
@@ -59,15 +61,15 @@ export class OrderEntry implements Application {
         tx.set(district(w, d), { ...home!, paid: home!.paid + cents });
       }
       tx.set(customer(w, d, payer.c), { ...payer, balance: payer.balance - cents });
-      tx.set(history(this.#inputs.id()), { w, d, c: payer.c, cents });
+      tx.set(this.#tenants ? history(w, this.#inputs.id()) : history(this.#inputs.id()), { w, d, c: payer.c, cents });
     });
   }
 
   orderStatus(input: InputOf['orderStatus'], onRun: () => void): Promise<{ value: Line }[] | undefined> {
     const { rows } = this;
-    return this.#report(onRun, async (tx) => {
+    return this.#report(input.w, onRun, async (tx) => {
       const { w, d, c } = await this.#find(tx, input);
-      const orders = rows.order.by.customer.equals(`${w}/${d}/${c}`);
+      const orders = this.#lookups(rows.order, w).customer.equals(`${w}/${d}/${c}`);
       const [newest] = await tx.list(orders, { reverse: true, limit: 1 }).toArray();
       return newest && tx.list<Line>(rows.linesOf(w, d, newest.value.o, newest.value.o + 1)).toArray();
     });
@@ -80,7 +82,7 @@ export class OrderEntry implements Application {
 
   stockLevel({ w, d, below }: InputOf['stockLevel'], onRun: () => void): Promise<number> {
     const { rows } = this;
-    return this.#report(onRun, async (tx) => {
+    return this.#report(w, onRun, async (tx) => {
       const next = await this.#nextOrder(tx, w, d);
       const lines = await tx.list<Line>(rows.linesOf(w, d, next - 20, next)).toArray();
       const stocks = await tx.getMany([...new Set(lines.map(({ value }) => value.i))].map((i) => rows.stock(w, i)));
@@ -137,10 +139,10 @@ export class OrderEntry implements Application {
     });
   }
 
-  async #report<T>(onRun: () => void, fn: (tx: Reader) => Promise<T>): Promise<T> {
+  async #report<T>(w: number, onRun: () => void, fn: (tx: Reader) => Promise<T>): Promise<T> {
     if (!this.rows.isTuned) return this.#transact(onRun, fn);
     onRun();
-    const snapshot = await this.#db.snapshot();
+    const snapshot = await this.#db.snapshot(this.#tenants && { tenant: this.#tenants.of(w) });
     try {
       return await fn(snapshot);
     } finally {
@@ -148,10 +150,14 @@ export class OrderEntry implements Application {
     }
   }
 
+  #lookups<S extends { readonly by: unknown }>(rows: S, w: number): S['by'] {
+    return this.#tenants?.lookupsOf(rows, w) ?? rows.by;
+  }
+
   async #find(tx: Reader, { w, d, c, last }: Someone): Promise<Customer> {
     const { customer } = this.rows;
     if (c) return (await tx.get(customer(w, d, c)))!;
-    const namesakes = await tx.list(customer.by.name.equals(`${w}/${d}/${last}`)).toArray();
+    const namesakes = await tx.list(this.#lookups(customer, w).name.equals(`${w}/${d}/${last}`)).toArray();
     return namesakes[namesakes.length >> 1]!.value;
   }
 

@@ -24,7 +24,7 @@ type Options = Readonly<Record<Count, number>> & { readonly target: readonly Tar
 const isPostgres = (target: Target): target is Isolation => target in isolations;
 const isReleased = (target: Target): boolean => target.endsWith('-0.4.0');
 
-function loadOf(handles: readonly Application[], inputs: Inputs): Load {
+export function loadOf(handles: readonly Application[], inputs: Inputs): Load {
   const acknowledged = { orders: 0, cents: 0 };
   return {
     fill: () => handles[0]!.load(),

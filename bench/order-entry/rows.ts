@@ -1,6 +1,7 @@
 /** The spaces and rows of the order-entry application. */
 import type { Key } from '../../client/keys/keys.ts';
 import type { space, Space, TypedKey } from '../../client/keys/space.ts';
+import type { TenantSelector } from '../../client/keys/tenant.ts';
 import { upTo, type InputOf, type Inputs, type OrderLine, type Place } from './inputs.ts';
 
 /**
@@ -13,8 +14,16 @@ export type Style = (typeof styles)[number];
 /** The client library, of this version or another. */
 export interface Library {
   readonly space: typeof space;
+  /** Set if each warehouse is a tenant (tenants.ts). */
+  readonly tenants?: {
+    readonly of: (w: number) => TenantSelector;
+    readonly lookupsOf: <S extends { readonly by: unknown }>(rows: S, w: number) => S['by'];
+    /** From the process's own copy of the catalogue. */
+    readonly item: (i: number) => Item | undefined;
+  };
 }
 
+export type Item = { price: number; data: string };
 type Warehouse = { tax: number; paid: number; data: string };
 export type Customer = Place & { c: number; last: string; first: string; balance: number; data: string };
 export type Order = Place & { o: number; c: number; lines: number; entered: Date; carrier: number | null };
@@ -23,7 +32,7 @@ export type Line = OrderLine & { n: number; cents: number; delivered: Date | nul
 export class Rows {
   readonly warehouse: Space<Warehouse>;
   readonly district: Space<Warehouse & { next: number }>;
-  readonly item: Space<{ price: number; data: string }>;
+  readonly item: Space<Item>;
   readonly stock: Space<{ quantity: number; sold: number; data: string }>;
   readonly customer: Space<Customer, Customer, 'name'>;
   readonly order: Space<Order, Order, 'customer'>;

@@ -7,9 +7,10 @@ import { number, say } from '../report/table.ts';
 import { benchmark, type BenchmarkRun } from '../runner/command.ts';
 import { measureModel, type ModelFigures, type ModelOptions } from './model.ts';
 import { operationNames, type OperationName } from './operations.ts';
+import { measureTenants } from './real-tenants.ts';
 import { modelPicture, modelTable } from './report.ts';
 
-const parts = ['model', 'real'] as const;
+const parts = ['model', 'real', 'tenants'] as const;
 
 interface Options extends ModelOptions {
   readonly part: readonly (typeof parts)[number][];
@@ -57,19 +58,25 @@ async function realPart(options: Options, run: BenchmarkRun): Promise<GrowthFigu
 async function measure(options: Options, run: BenchmarkRun): Promise<void> {
   const real = options.part.includes('real') ? await realPart(options, run) : [];
   const model = options.part.includes('model') ? await modelPart(options) : [];
-  run.write({ model, real }, model.length === 0 ? {} : { svg: modelPicture(model) });
+  const tenants = options.part.includes('tenants') ? await measureTenants(run, options.warmSeconds, options.turns) : [];
+  run.write({ model, real, tenants }, model.length === 0 ? {} : { svg: modelPicture(model) });
 }
 
 export function registerScale(command: Command): void {
   benchmark(command, 'scale', measure)
     .description('counts and modelled rates by number of nodes, and the cost of a transfer on real nodes')
-    .option('--part <list>', 'model: simulated nodes; real: seven processes against three', words(parts), ['model'])
+    .option(
+      '--part <list>',
+      'model: simulated nodes; real, tenants: transfers or order entry on seven processes against three',
+      words(parts),
+      ['model'],
+    )
     .option('--nodes <list>', 'model: cluster sizes', wholes(1, 64), [3, 7, 21, 48])
     .option('--operation <list>', `model: any of ${operationNames.join(', ')}`, words(operationNames), operationNames)
     .option('--calls <n>', 'model: measured calls per caller', whole(1, 1_000), 2)
     .option('--seed <text>', 'model: the seed of the simulation', 'scale')
     .option('--callers-per-node <n>', 'real: concurrent callers for each node', whole(1, 1_000), 64)
     .option('--accounts <n>', 'real: number of accounts', whole(2, 10_000_000), 10_000)
-    .option('--warm-seconds <n>', 'real: processor time that each node uses to warm up', whole(0, 600), 10)
-    .option('--turns <n>', 'real: number of measurements', whole(1, 100), 5);
+    .option('--warm-seconds <n>', 'real, tenants: processor time that each node uses to warm up', whole(0, 600), 10)
+    .option('--turns <n>', 'real, tenants: number of measurements', whole(1, 100), 5);
 }

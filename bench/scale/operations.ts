@@ -1,7 +1,10 @@
 /** The operations whose cost is modelled. Their load grows with the cluster, unless more callers would only queue. */
+import { isDeepStrictEqual } from 'node:util';
 import { queue, space, workflow, type Database, type Transaction } from '../../client/index.ts';
 import { OrderEntry } from '../order-entry/application.ts';
 import { Inputs, perform } from '../order-entry/inputs.ts';
+import { TenantOrderEntry } from '../order-entry/tenants.ts';
+import { HelpDesk } from './help-desk.ts';
 import type { ModelCluster } from './simulated.ts';
 
 export interface Operation {
@@ -128,18 +131,32 @@ async function lookups(cluster: ModelCluster): Promise<Operation> {
 /** As in TPC-C, a larger cluster has more warehouses. They are small, because loading them would dominate the run. */
 async function orderEntry(
   { nodes, clients, random, read }: ModelCluster,
-  style: 'plain' | 'tuned',
+  style: 'plain' | 'tuned' | 'tenants',
 ): Promise<Operation> {
   const sizes = { warehouses: nodes, items: 200, districts: 4, customers: 10, names: 5, orders: 3 };
   const inputs = new Inputs(sizes, random, () => read().atMs);
-  const applications = new Map(clients.map((db) => [db, new OrderEntry({ space }, db, style, inputs)]));
+  const applications = new Map(
+    clients.map((db) => [
+      db,
+      style === 'tenants' ? new TenantOrderEntry(db, inputs) : new OrderEntry({ space }, db, style, inputs),
+    ]),
+  );
   const on = (db: Database): OrderEntry => applications.get(db) as OrderEntry;
   await on(clients[0]).load();
-  const finish = async (): Promise<void> => {
-    const { broken } = await on(clients[0]).audit();
-    if (broken.length > 0) throw new Error(`the orders are inconsistent: ${broken.join('; ')}`);
+  await Promise.all([...applications.values()].map(async (each) => each instanceof TenantOrderEntry && each.start()));
+  const acknowledged = { orders: 0, cents: 0, broken: [] };
+  const call = async (db: Database): Promise<void> => {
+    const drawn = inputs.draw();
+    await perform(on(db), drawn, () => {});
+    if (drawn.kind === 'newOrder') acknowledged.orders++;
+    if (drawn.kind === 'payment') acknowledged.cents += drawn.input.cents;
   };
-  return { callers: 2 * nodes, call: (db) => perform(on(db), inputs.draw(), () => {}), finish };
+  const finish = async (): Promise<void> => {
+    const stored = await on(clients[0]).audit();
+    if (!isDeepStrictEqual(stored, acknowledged))
+      throw new Error(`the orders are inconsistent: ${JSON.stringify({ stored, acknowledged })}`);
+  };
+  return { callers: 2 * nodes, call, finish };
 }
 
 export const operations = {
@@ -154,6 +171,9 @@ export const operations = {
   workflow: workflowRuns,
   'order-entry': (cluster) => orderEntry(cluster, 'plain'),
   'tuned-order-entry': (cluster) => orderEntry(cluster, 'tuned'),
+  'tenant-order-entry': (cluster) => orderEntry(cluster, 'tenants'),
+  'help-desk': (cluster) => new HelpDesk(cluster, 'families').start(),
+  'tenant-help-desk': (cluster) => new HelpDesk(cluster, 'tenants').start(),
   list: plainLists,
 } satisfies Record<string, (cluster: ModelCluster) => Operation | Promise<Operation>>;
 

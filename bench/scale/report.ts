@@ -4,7 +4,7 @@ import { number, table } from '../report/table.ts';
 import type { ModelFigures } from './model.ts';
 import { counted } from './simulated.ts';
 
-const furtherColours = ['#999999', '#882255', '#999933', '#332288', '#44aa99'];
+const furtherColours = ['#999999', '#882255', '#999933', '#332288', '#44aa99', '#661100', '#aa4499', '#117733'];
 
 export function modelTable(all: readonly ModelFigures[]): string {
   const rowOf = (figures: ModelFigures): string[] => [

@@ -18,7 +18,8 @@ export const notes: Record<string, string> = {
     'Allows a [local read](regions.md#local-reads), which may miss writes that are this recent. By default 0.',
   'TransactionOptions.maxAttempts': 'The most runs of the function, including the first. By default that of `connect`.',
   'TransactionOptions.snapshot':
-    'Gives `db.transaction`, `db.getMany` or `job.done` [consistent reads](transactions.md#consistent-reads). By default false.',
+    'Gives `db.transaction`, `db.getMany` or `job.done` [consistent reads](transactions.md#consistent-reads). ' +
+    'A [tenant](tenants.md#snapshots) limits them to its replica group. By default false.',
   'WriteOptions.protocol': 'The commit protocol. By default that of `connect`.',
   'NodeRecoveryPoints.points': 'Its finished recovery points.',
   'NodeRecoveryPoints.reason': 'Why the node did not answer.',

@@ -72,5 +72,10 @@ export async function publishStates(
       states: rows.map(({ key, version, value }) => ({ name: String(key[1]), version, state: value })),
     };
   };
-  await changeRecord(routerOf(db), space.name, withStates, calls);
+  await changeRecord(
+    routerOf(db),
+    space.name,
+    (record) => (record.version === 0 ? undefined : withStates(record)),
+    calls,
+  );
 }

@@ -155,14 +155,11 @@ export class Migration {
 
   /** No entry has a later version, and every further write of one gets a later version. */
   async #timestampOfEntries(): Promise<Pick<Moment, 'at' | 'line'>> {
-    if (this.#space.tenant !== undefined) {
-      // Local and global entries lie far apart, and any user may ask for the timestamp of all keys.
-      const { at, line } = await requestHold(this.#router, asking(this.#router, this.#options.calls), present);
-      return { at, line };
-    }
-    const { range } = select(allEntriesOf(this.#space.name), this.#router.view.partitions);
-    const scanned = { range, moment: present, flags: RangeFlag.keysOnly };
-    const { at, line } = await new Pager(this.#router, asking(this.#router, this.#options.calls), scanned).next(1);
+    const [router, { name, tenant }, ask] = [this.#router, this.#space, asking(this.#router, this.#options.calls)];
+    const { range } = select(tenant ? { startsWith: [[tenant.name]] } : allEntriesOf(name), router.view.partitions);
+    const page = await new Pager(router, ask, { range, moment: present, flags: RangeFlag.keysOnly }).next(1);
+    // That page has waited for held keys. Only the timestamp of all keys covers both local and global entries.
+    const { at, line } = tenant ? await requestHold(router, ask, present) : page;
     return { at, line };
   }
 

@@ -17,10 +17,17 @@ import type { Findings } from '../workloads/workload.ts';
 export const situations = ['lag', 'five nodes', 'faults', 'move', 'level 5', 'no version'] as const;
 const durationMs = 200;
 
-function planOf(seed: number): Plan {
-  const [random, situation] = [new Random(`lookups ${seed}`), situations[seed % situations.length]];
+function planOf(seed: number, inTenants: boolean): Plan {
+  const [random, situation] = [
+    new Random(`lookups ${seed}`),
+    situations[seed % (inTenants ? situations.indexOf('level 5') : situations.length)],
+  ];
   const isVersioned = situation !== 'level 5' && situation !== 'no version';
-  const plan = scenarioPlan('cachingClients', seed, isVersioned ? 'versioned-lookups' : 'lookups');
+  const plan = scenarioPlan(
+    'cachingClients',
+    seed,
+    inTenants ? 'tenant-lookups' : isVersioned ? 'versioned-lookups' : 'lookups',
+  );
   const nodes = ['n1', 'n2', 'n3', ...(situation === 'five nodes' ? ['n4', 'n5'] : [])];
   const [from, to] = random.shuffled(nodes) as [string, string];
   const inject = (fault: string, more: Partial<Injection>): Injection => ({
@@ -65,8 +72,9 @@ function planOf(seed: number): Plan {
 /** Unlike a general run, it neither measures rates nor heals the cluster, which would cost several times as much. */
 export async function runLookups(
   seed: number,
+  inTenants = false,
 ): Promise<Findings & { readonly epochs: number; readonly paths: Set<string> }> {
-  const plan = planOf(seed);
+  const plan = planOf(seed, inTenants);
   const [world, random, epochs] = [new World({ seed: plan.seed }), new Random(plan.seed), new Set<number>()];
   const cluster = new SimCluster(world, plan.shape, plan.conditions);
   const [chronicle, nemesis] = [new Chronicle(world, plan), new Nemesis(cluster, plan.injections)];
@@ -111,3 +119,6 @@ export async function runLookups(
 }
 
 export const tryLookups = async (seed: number): Promise<readonly string[]> => (await runLookups(seed)).failures;
+
+export const tryTenantLookups = async (seed: number): Promise<readonly string[]> =>
+  (await runLookups(seed, true)).failures;

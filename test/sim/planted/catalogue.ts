@@ -30,6 +30,7 @@ import { movingBugs } from './bugs/moving.ts';
 import { placingBugs } from './bugs/placing.ts';
 import { queueBugs } from './bugs/queues.ts';
 import { gatewayBugs } from './bugs/gateway.ts';
+import { tenantBugs } from './bugs/tenants.ts';
 import { workflowBugs } from './bugs/workflows.ts';
 import { refillingBugs } from './bugs/refilling.ts';
 import { rememberingBugs } from './bugs/remembering.ts';
@@ -55,4 +56,5 @@ export const catalogue: readonly PlantedBug[] = [
   ...refillingBugs, ...soleReplicaBugs, ...segmentBugs, ...shortcutBugs, ...evacuatingBugs,
   ...auditBugs, ...encryptingBugs,
   ...queueBugs, ...workflowBugs, ...gatewayBugs, ...ledgerBugs, ...schemaBugs, ...backupBugs, ...largeLeafBugs, ...loadingBugs,
+  ...tenantBugs,
 ];

@@ -4,8 +4,9 @@ import { Random } from '../../../node/testing/world/random.ts';
 import { tryGreetings } from '../access/greetings.ts';
 import { tryMatrix } from '../access/matrix.ts';
 import { tryAuditedCrashes, tryFlood, tryForgeries, trySlowEntry } from '../audit/trials.ts';
-import { tryLookups } from '../lookups/runs.ts';
+import { tryLookups, tryTenantLookups } from '../lookups/runs.ts';
 import { tryLookupScripts } from '../lookups/scripts.ts';
+import { tryTenantRaces } from '../lookups/tenant-races.ts';
 import { drawHistory } from '../plan/past.ts';
 import { drawPlan, type Plan } from '../plan/plan.ts';
 import { runPlan, type Watching } from '../run.ts';
@@ -63,7 +64,10 @@ const trials = {
   uninformedOfRows: tryUninformedOfRows,
   staleCopyOfRow: tryStaleCopyOfRow,
   voteBeforeVersion: tryVoteBeforeVersion,
-  schemaChanges: trySchemaChanges,
+  schemaChanges: (seed: number) => trySchemaChanges(seed),
+  tenantChanges: (seed: number) => trySchemaChanges(seed, true),
+  tenantLookups: tryTenantLookups,
+  tenantRaces: tryTenantRaces,
   snapshots: trySnapshots,
   backups: tryBackups,
   largeLeaves: tryLargeLeaves,

@@ -7,3 +7,9 @@ it.each(seedsFor('histories of a schema'))('rows and lookups equal the model in 
   expect(counts.set + counts.update).toBeGreaterThan(10);
   expect(counts.lookup).toBeGreaterThan(3);
 });
+
+it.each(seedsFor('histories of tenants'))('tenants equal the model in history %i', async (seed) => {
+  const counts = await liveThroughSchemaChanges(seed, true);
+  expect(counts.set + counts.update).toBeGreaterThan(10);
+  expect(counts.lookup).toBeGreaterThan(3);
+});

@@ -1,6 +1,8 @@
 /** An application's life: deployments, rollbacks and migrations, with kills, moves and restores, compared with a model. */
+import { isDeepStrictEqual } from 'node:util';
 import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
+import { tenantMark } from '../../../client/formats/tenant-keys.ts';
 import { DtpError, type Database, type MigrateProgress } from '../../../client/index.ts';
 import { featureFamily } from '../../../client/keys/feature-keys.ts';
 import { messageOf } from '../../../client/wire/message-of.ts';
@@ -26,9 +28,12 @@ class Life {
   #scene!: Scene;
   #processes = new Map<number, Promise<Database>>();
 
-  constructor(random: Random) {
+  constructor(random: Random, inTenants: boolean) {
     this.#random = random;
-    this.model = new Model(drawPrograms(random.fork('programs'), 3 + random.below(4), random.chance(0.3)));
+    this.model = new Model(
+      drawPrograms(random.fork('programs'), 3 + random.below(4), random.chance(0.3), inTenants),
+      inTenants,
+    );
     this.#workers = Array.from(
       { length: workerCount },
       (_, i) => new Worker(`w${i}`, this.model, random.fork(`w${i}`)),
@@ -141,13 +146,27 @@ class Life {
         requireEqual('not-rewritten', id, bare, new Map(rows).get(id));
       }
     }
+    const listed = (await db.list(program.ticket.all, calls).toArray()).map(
+      ({ key, value }) => [key.at(-1), value] as const,
+    );
+    requireEqual('wrong-list', 'the list of all rows', new Map(listed), new Map(rows));
+    const inTenants = await db.list({ startsWith: [['org']] }, calls).toArray();
     const emails = rows.map(([, row]) => row['email']);
     requireEqual('duplicate', 'the number of addresses', new Set(emails).size, emails.length);
     for (const name of new Set(model.programs.flatMap(({ shape }) => Object.keys(shape.indexes)))) {
       const shape = program.shape.indexes[name];
       const values = shape === undefined ? [] : rows.flatMap(([, row]) => model.valuesOf(shape, row));
-      const entries = await db.count({ startsWith: [featureFamily('index', 'ticket', name)] }, calls);
-      requireEqual('wrong-entries', `the size of the index ${name}`, entries, values.length);
+      const shared = await db.count(
+        { startsWith: [featureFamily('index', model.inTenants ? 'org/ticket' : 'ticket', name)] },
+        calls,
+      );
+      const local = inTenants.filter(({ key }) =>
+        isDeepStrictEqual(key.slice(1, 4), [tenantMark, 'ticket', name]),
+      ).length;
+      const expected = [!model.inTenants || shape?.global === true, model.inTenants].map((has) =>
+        has ? values.length : 0,
+      );
+      requireEqual('wrong-entries', `the size of the index ${name}`, [shared, local], expected);
       for (const value of new Set(values))
         for (const worker of this.#workers) await worker.lookUp(process, name, value);
     }
@@ -157,9 +176,9 @@ class Life {
 const describe = ({ version, name, kept }: Program): string => `${version}: ${name}${kept.length > 0 ? ', kept' : ''}`;
 
 /** Resolves to the counts of what happened. Rejects with the first difference from the model. */
-export async function liveThroughSchemaChanges(seed: string | number): Promise<Model['counts']> {
+export async function liveThroughSchemaChanges(seed: string | number, inTenants = false): Promise<Model['counts']> {
   const random = new Random(`schemas/${seed}`);
-  const life = new Life(random.fork('life'));
+  const life = new Life(random.fork('life'), inTenants);
   try {
     for (let [backup, era]: [Backup | null, number] = [null, 0]; era === 0 || backup !== null; era++) {
       const [nodes, hasChaos, earlier] = [random.pick([1, 1, 1, 3, 4]), random.chance(0.4), backup];
@@ -173,8 +192,8 @@ export async function liveThroughSchemaChanges(seed: string | number): Promise<M
   return life.model.counts;
 }
 
-export async function trySchemaChanges(seed: string | number): Promise<string[]> {
-  return liveThroughSchemaChanges(seed).then(
+export async function trySchemaChanges(seed: string | number, inTenants = false): Promise<string[]> {
+  return liveThroughSchemaChanges(seed, inTenants).then(
     () => [],
     (error: unknown) => [messageOf(error)],
   );

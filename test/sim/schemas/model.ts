@@ -18,7 +18,11 @@ export class Model {
   /** How often each kind of call has succeeded, or each error has occurred. */
   readonly counts: Record<string, number> = {};
 
-  constructor(programs: readonly Program[]) {
+  /** Each worker has a tenant. */
+  readonly inTenants: boolean;
+
+  constructor(programs: readonly Program[], inTenants: boolean) {
+    this.inTenants = inTenants;
     this.programs = programs;
   }
 

@@ -1,6 +1,6 @@
 /** A generated history of an application's schema: one program per version, and what each change means for a row. */
 import { z } from 'zod';
-import { space } from '../../../client/index.ts';
+import { space, tenant } from '../../../client/index.ts';
 import type { Random } from '../../../node/testing/world/random.ts';
 
 export interface Row {
@@ -17,6 +17,8 @@ export type Level = 'top' | 'meta' | 'tags';
 export interface IndexShape {
   readonly of: keyof typeof indexFunctions;
   readonly unique: boolean;
+  /** Only for a space in tenants. */
+  readonly global?: boolean;
 }
 
 export interface Shape {
@@ -55,18 +57,20 @@ export const indexFunctions = {
 /** Applying it twice, or not at all, gives another number. */
 export const scale = (amount: number): number => 3 * amount + 1;
 
+export const org = tenant('org');
+
 const first: Shape = {
   person: 'person1',
   statuses: ['open', 'closed'],
   added: [],
   indexes: {
-    email: { of: 'email', unique: true },
+    email: { of: 'email', unique: true, global: true },
     state: { of: 'status', unique: false },
-    amount: { of: 'amount', unique: false },
+    amount: { of: 'amount', unique: false, global: true },
   },
 };
 
-function drawChange(random: Random, shape: Shape, version: number): Change {
+function drawChange(random: Random, shape: Shape, version: number, inTenants: boolean): Change {
   const { email, ...others } = shape.indexes as { email: IndexShape };
   const withIndexes = (name: string, indexes: Shape['indexes']): Change => ({
     name,
@@ -98,24 +102,31 @@ function drawChange(random: Random, shape: Shape, version: number): Change {
       state: { of: shape.indexes['state']?.of === 'status' ? 'shouted' : 'status', unique: false },
     }),
   ];
+  const toggled = Object.entries(others as Shape['indexes']).map(([name, index]) => [
+    name,
+    name === victim ? { ...index, global: index.global !== true } : index,
+  ]);
+  if (inTenants) changes.push(withIndexes('change whether an index is global', Object.fromEntries(toggled)));
   return random.pick(changes);
 }
 
 /** Version n is at index n - 1. With `adopts`, the first program has no version. */
-export function drawPrograms(random: Random, count: number, adopts: boolean): Program[] {
+export function drawPrograms(random: Random, count: number, adopts: boolean, inTenants: boolean): Program[] {
   const programs: Program[] = [];
+  const define = (inTenants ? tenant('org').space : space) as typeof space;
   for (let version = 1; version <= count; version++) {
-    const change = version === 1 ? { name: 'first', shape: first } : drawChange(random, last(programs), version);
+    const change =
+      version === 1 ? { name: 'first', shape: first } : drawChange(random, last(programs), version, inTenants);
     const unaffected = Object.entries(change.shape.indexes).filter(([, { of }]) => !change.affects?.includes(of));
     const kept = change.convert !== undefined && random.chance(0.6) ? unaffected.map(([name]) => name) : [];
     const steps = [...programs, { ...change, version, kept }];
-    const isVersioned = version > 1 || !adopts;
+    const isVersioned = version > 1 || !adopts || inTenants;
     programs.push({
       ...change,
       version,
       kept,
-      ticket: defineTicket(change.shape, steps, isVersioned),
-      counter: defineCounter(steps, isVersioned),
+      ticket: defineTicket(change.shape, steps, isVersioned, define),
+      counter: defineCounter(steps, isVersioned, define),
     });
   }
   return programs;
@@ -125,7 +136,12 @@ const last = (programs: readonly Program[]): Shape => (programs.at(-1) as Progra
 
 type Step = Omit<Program, 'ticket' | 'counter'>;
 
-function defineTicket({ person, statuses, added, indexes }: Shape, steps: readonly Step[], isVersioned: boolean) {
+function defineTicket(
+  { person, statuses, added, indexes }: Shape,
+  steps: readonly Step[],
+  isVersioned: boolean,
+  define: typeof space,
+) {
   const fieldsAt = (level: Level) =>
     Object.fromEntries(added.filter(([at]) => at === level).map(([, name]) => [name, z.string().optional()]));
   const schema = z.object({
@@ -141,17 +157,18 @@ function defineTicket({ person, statuses, added, indexes }: Shape, steps: readon
   const migrations = steps.flatMap(({ version, convert, kept }) =>
     convert === undefined ? [] : [[version, { convert, keepsIndexes: kept }] as const],
   );
-  return space('ticket', schema, {
+  return define('ticket', schema, {
     ...(isVersioned && { version: steps.length, migrations: Object.fromEntries(migrations) }),
     by: Object.fromEntries(Object.entries(indexes).map(([name, { of }]) => [name, indexFunctions[of]])),
     unique: Object.keys(indexes).filter((name) => indexes[name]?.unique),
+    ...(define !== space && { global: Object.keys(indexes).filter((name) => indexes[name]?.global) }),
   });
 }
 
 /** It is scaled whenever tickets are. */
-function defineCounter(steps: readonly Step[], isVersioned: boolean) {
+function defineCounter(steps: readonly Step[], isVersioned: boolean, define: typeof space) {
   const migrations = steps.filter(({ name }) => name === 'scale').map(({ version }) => [version, scale] as const);
-  return space('counter', z.number(), {
+  return define('counter', z.number(), {
     ...(isVersioned && { version: steps.length, migrations: Object.fromEntries(migrations) }),
   });
 }

@@ -3,10 +3,11 @@
  * row exactly, although workers, program versions and migrations run at once.
  */
 import { inspect, isDeepStrictEqual } from 'node:util';
+import { tenantMark } from '../../../client/formats/tenant-keys.ts';
 import { DtpError, type Database } from '../../../client/index.ts';
 import type { Random } from '../../../node/testing/world/random.ts';
 import type { Model } from './model.ts';
-import type { IndexShape, Level, Program, Row } from './programs.ts';
+import { org, type IndexShape, type Level, type Program, type Row } from './programs.ts';
 
 /** A process of the application. */
 export interface Process {
@@ -43,7 +44,12 @@ export class Worker {
 
   /** Every second row is in a family. */
   keyOf({ ticket }: Program, id: string) {
+    if (this.#model.inTenants) return this.#own(ticket)(id);
     return this.ids.indexOf(id) % 2 === 0 ? ticket(id) : ticket.family(this.#name)(id);
+  }
+
+  #own<S>(space: S): S {
+    return this.#model.inTenants ? (space as { in(id: string): S }).in(this.#name) : space;
   }
 
   /** The first write to an empty space puts its version into force, so the first program must make it. */
@@ -72,7 +78,7 @@ export class Worker {
   async getCounter({ db, program }: Process): Promise<void> {
     const [model, { version }] = [this.#model, program];
     const row = model.counters.get(this.#name);
-    await this.#call('get of a counter', program, () => db.get(program.counter(this.#name), calls), {
+    await this.#call('get of a counter', program, () => db.get(this.#own(program.counter)(this.#name), calls), {
       'space-outdated': () => model.scalings(version, Math.max(version, model.begun, row?.version ?? 1)).length > 0,
       done: (value) => {
         if (row !== undefined && row.version > version && model.scalings(version, row.version).length > 0)
@@ -86,12 +92,16 @@ export class Worker {
   async lookUp({ db, program }: Process, name: string, value: unknown, isSnapshot = false): Promise<void> {
     const [model, { version }] = [this.#model, program];
     const [shape, { finished }] = [program.shape.indexes[name] as IndexShape, model];
-    const lookup = (program.ticket.by[name] as Program['ticket']['by'][string]).equals(value as string);
+    const isLocal = model.inTenants && (shape.global !== true || this.#random.chance(0.5));
+    const snapshot = isLocal ? this.#random.pick([org(this.#name), false]) : true;
+    const lookup = (
+      (isLocal ? this.#own(program.ticket) : program.ticket).by[name] as Program['ticket']['by'][string]
+    ).equals(value as string);
     const isUnsettled = (): boolean =>
       !model.keeps(name, Math.min(version, finished), Math.max(version, model.begun)) || version < model.begun;
     const hasNewer = (is: (step: Program) => boolean): boolean => model.programs.slice(version).some(is);
     const read = isSnapshot
-      ? () => db.transaction((tx) => tx.list(lookup).toArray(), { ...calls, snapshot: true })
+      ? () => db.transaction((tx) => tx.list(lookup).toArray(), { ...calls, snapshot })
       : () => db.list(lookup, { ...calls, pageSize: 3 }).toArray();
     await this.#call(`lookup in ${name}`, program, read, {
       'index-not-built': isUnsettled,
@@ -99,6 +109,7 @@ export class Worker {
       'value-invalid': () => hasNewer((step) => step.name === 'add a status'),
       done: (found) => {
         const own = found.filter(({ key }) => this.ids.includes(key.at(-1) as string));
+        if (isLocal) requireEqual('foreign-row', 'the result of a lookup in a tenant', found, own);
         for (const row of own) this.#checkRead(program, row.key.at(-1) as string, row.value);
         // A row that a newer function has converted has no value that this program could compute.
         const readable = this.ids.filter(
@@ -146,6 +157,7 @@ export class Worker {
 
   async #rare(process: Process, id: string): Promise<void> {
     const [{ db, program }, model] = [process, this.#model];
+    if (model.inTenants && this.#random.chance(0.2)) return this.#deleteTenant(process);
     if (this.#random.chance(0.3)) return this.getCounter(process);
     if (this.#random.chance(0.5)) return this.#writePlain(process, id);
     const [old, { finished }] = [model.tickets.get(id), model];
@@ -153,6 +165,23 @@ export class Worker {
       'space-outdated': () => this.#mayRefuse(program, finished) || model.isTooNew(old, program.version),
       done: () => void model.tickets.delete(id),
     });
+  }
+
+  /** An erasure is lifted again, as by a restore. */
+  async #deleteTenant({ db, program }: Process): Promise<void> {
+    const [model, own, erases] = [this.#model, org(this.#name), this.#random.chance(0.5)];
+    await (erases ? db.erase(own, calls) : db.deleteAll(own, calls));
+    for (const id of this.ids) model.tickets.delete(id);
+    model.counters.delete(this.#name);
+    requireEqual('left-behind', `the number of keys in ${this.#name}`, await db.count([...own], calls), Number(erases));
+    model.count(erases ? 'erase' : 'deleteAll');
+    if (!erases) return;
+    await this.#call('late add', program, () => db.add(this.#own(program.counter)(this.#name), 1, calls), {
+      'tenant-erased': () => true,
+      'space-outdated': () => program.version < model.begun,
+      done: () => requireEqual('late-write', `a write to ${this.#name}`, 'committed', 'refused'),
+    });
+    await db.delete([...own, tenantMark], calls);
   }
 
   /** It would strip the version, or skip the indexes. Rows of version 1 are left alone while no version is in force. */
@@ -169,7 +198,7 @@ export class Worker {
     const old = model.counters.get(this.#name);
     const isTooNew = old !== undefined && old.version > version && model.scalings(version, old.version).length > 0;
     const { finished } = model;
-    await this.#call('add', program, () => db.add(program.counter(this.#name), 1, calls), {
+    await this.#call('add', program, () => db.add(this.#own(program.counter)(this.#name), 1, calls), {
       'space-outdated': () => isTooNew || version < model.begun,
       done: () => {
         if (isTooNew || version < finished) throw new Finding(`outdated-write: version ${version} has added`);

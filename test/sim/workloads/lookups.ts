@@ -2,7 +2,14 @@
  * Members are found by their keys, by a unique e-mail address and by their team. Most updates change no indexed value. Guests are
  * members that expire, and some updates are decided by another database, which holds their keys meanwhile.
  */
-import { space, type Participant, type Row, type Transaction, type TransactionOptions } from '../../../client/index.ts';
+import {
+  space,
+  tenant,
+  type Participant,
+  type Row,
+  type Transaction,
+  type TransactionOptions,
+} from '../../../client/index.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { spaceOf } from '../../../client/keys/space.ts';
 import type { Decision } from '../../../client/layers/join/participant.ts';
@@ -45,17 +52,24 @@ const kinds = [
 
 /** The first client mostly reads, so that it often meets the recent writes of the others. */
 const reads = ['getMany', 'first', 'list'] as const;
+const reports = ['report', 'report'] as const;
 const writes = ['update', 'updatePair', 'updatePair'] as const;
 
+type Layout = 'plain' | 'versioned' | 'tenants';
+
+const indexes = {
+  by: { email: (row: Member) => row.email, team: (row: Member) => row.team },
+  unique: ['email'],
+} as const;
 const spaceFor = (isVersioned: boolean) =>
-  space<Member, 'email' | 'team'>('member', {
-    ...(isVersioned && { version: 1 }),
-    by: { email: (row) => row.email, team: (row) => row.team },
-    unique: ['email'],
-  });
+  space<Member, 'email' | 'team'>('member', { ...(isVersioned && { version: 1 }), ...indexes });
+const club = tenant<[number]>('club');
+const inClubs = club.space<Member, 'email' | 'team'>('member', { ...indexes, global: ['email', 'team'] });
+const clubOf = (id: number): number => Number(id === 1);
 
 class Lookups implements Workload {
   readonly #member: ReturnType<typeof spaceFor>;
+  readonly #inTenants: boolean;
   readonly #chronicle: Chronicle;
   readonly #recorder: Recorder<Access>;
   readonly #reads: { what: string; sighting: Sighting; sinceMs: number; awaitsHolds: boolean }[] = [];
@@ -66,8 +80,9 @@ class Lookups implements Workload {
   readonly #failures: string[] = [];
   #attempts = 0;
 
-  constructor(isVersioned: boolean, chronicle: Chronicle) {
-    this.#member = spaceFor(isVersioned);
+  constructor(layout: Layout, chronicle: Chronicle) {
+    this.#member = spaceFor(layout === 'versioned');
+    this.#inTenants = layout === 'tenants';
     this.#chronicle = chronicle;
     this.#recorder = new Recorder(() => chronicle.nowMs);
   }
@@ -78,7 +93,11 @@ class Lookups implements Workload {
 
   async act(
     client: Client,
-    kind = client.random.pick(client.name === 'c1' ? [...kinds, ...reads, ...reads] : [...kinds, ...writes]),
+    kind = client.random.pick([
+      ...kinds,
+      ...(client.name === 'c1' ? [...reads, ...reads] : writes),
+      ...(this.#inTenants ? reports : []),
+    ]),
   ): Promise<void> {
     const { options, done } = client.terms();
     const [id, begunMs, isLocal] = [this.#recorder.begin(client.process), this.#chronicle.nowMs, kind === 'localList'];
@@ -101,7 +120,7 @@ class Lookups implements Workload {
         what: `T${id} (${kind})`,
         sighting: read,
         sinceMs: begunMs - (isLocal ? staleMs : 0),
-        awaitsHolds: !isLocal,
+        awaitsHolds: !isLocal && kind !== 'report',
       });
     client.ended(outcome, `T${id} ${error?.message ?? ''}`, error?.code === 'unique-violation' ? undefined : error);
   }
@@ -113,13 +132,14 @@ class Lookups implements Workload {
 
   async first({ client: { db, random }, options, saw }: Call): Promise<void> {
     const [email, { least }] = [random.below(emails), this.#chronicle.clocksMs];
-    const found = await db.first(this.#member.by.email.equals(email), options);
+    const scope = this.#scope(random);
+    const found = await db.first(scope.by.email.equals(email), options);
     if (Number(found?.expiresAt) < least) this.#failures.push(`expired-row: first returned ${JSON.stringify(found)}`);
-    saw((row) => row.email === email, [found?.value]);
+    saw((row) => row.email === email && scope.has(row), [found?.value]);
   }
 
   async list({ client: { db, random }, options, saw }: Call, more = {}): Promise<void> {
-    const [team, { by }] = [random.pick([0, 1, 0, 1, undefined]), this.#member];
+    const [team, { by, has }] = [random.pick([0, 1, 0, 1, undefined]), this.#scope(random)];
     const lookup = team === undefined ? by.team.range() : by.team.equals(team);
     const shape = { ...options, ...more, limit: random.pick([1, 20]), reverse: random.chance(0.3) };
     const rows: Row<Member>[] = [];
@@ -130,8 +150,19 @@ class Lookups implements Workload {
       cursor = page.next;
     } while (cursor !== undefined);
     saw(
-      (row) => row.team === (team ?? row.team),
+      (row) => row.team === (team ?? row.team) && has(row),
       rows.map(({ value }) => value),
+    );
+  }
+
+  /** Like any snapshot, that of a tenant does not wait for held rows. */
+  async report({ client: { db, random }, options, saw }: Call): Promise<void> {
+    const { by, has, tenant: own } = this.#scope(random);
+    const selector = own === undefined ? inClubs.all : random.pick([own, by.team.range()]);
+    const read = (tx: Transaction) => tx.list<Member>(selector, { pageSize: 2 }).toArray();
+    saw(
+      has,
+      (await db.transaction(read, { ...options, snapshot: own ?? true })).map(({ value }) => value),
     );
   }
 
@@ -140,9 +171,9 @@ class Lookups implements Workload {
   }
 
   find({ client: { db, random }, options, saw }: Call): Promise<void> {
-    const email = random.below(emails);
+    const [email, scope] = [random.below(emails), this.#scope(random)];
     return db.transaction(async (tx) => {
-      saw((row) => row.email === email, [(await tx.first(this.#member.by.email.equals(email)))?.value]);
+      saw((row) => row.email === email && scope.has(row), [(await tx.first(scope.by.email.equals(email)))?.value]);
     }, options);
   }
 
@@ -150,14 +181,23 @@ class Lookups implements Workload {
   update({ client, options, saw }: Call): Promise<void> {
     const { db, random } = client;
     const [email, other, isHeld] = [random.below(emails), random.below(residents), random.chance(0.15)];
+    const scope = this.#scope(random);
+    const snapshot = scope.tenant?.[0][1] === clubOf(other) && random.chance(0.3) ? scope.tenant : undefined;
     const change = random.pick([{}, {}, {}, { email: random.below(emails) }, { team: random.below(teams) }]);
-    return db.transaction(async (tx) => {
-      const by = ++this.#attempts;
-      if (isHeld) await tx.join(this.#otherDatabase(client, by));
-      const row = (await tx.first(this.#member.by.email.equals(email)))?.value ?? (await tx.get(this.#key(other)))!;
-      if (row === undefined) return tx.attempt().retry(new Error('the replica lacks the first rows'));
-      saw((each) => each.email === email || each.id === row.id, [row], this.#write(tx, [{ ...row, ...change, by }]));
-    }, options);
+    return db.transaction(
+      async (tx) => {
+        const by = ++this.#attempts;
+        if (isHeld) await tx.join(this.#otherDatabase(client, by));
+        const row = (await tx.first(scope.by.email.equals(email)))?.value ?? (await tx.get(this.#key(other)))!;
+        if (row === undefined) return tx.attempt().retry(new Error('the replica lacks the first rows'));
+        saw(
+          (each) => (each.email === email && scope.has(each)) || each.id === row.id,
+          [row],
+          this.#write(tx, [{ ...row, ...change, by }]),
+        );
+      },
+      { ...options, snapshot },
+    );
   }
 
   updatePair({ client: { db, random }, options, saw }: Call): Promise<void> {
@@ -205,7 +245,16 @@ class Lookups implements Workload {
     return { failures, observations: serial.observations + this.#reads.length };
   }
 
-  readonly #key = (id: number) => (id % 3 === 0 ? this.#member.family(id)(0) : this.#member(id));
+  readonly #key = (id: number) =>
+    this.#inTenants ? inClubs.in(clubOf(id))(id) : id % 3 === 0 ? this.#member.family(id)(0) : this.#member(id);
+
+  /** The indexes of one tenant or of all rows, and the rows that they cover. */
+  #scope(random: Client['random']) {
+    const own = this.#inTenants ? random.pick([0, 0, 1, undefined]) : undefined;
+    if (own === undefined)
+      return { by: (this.#inTenants ? inClubs : this.#member).by, has: () => true, tenant: undefined };
+    return { by: inClubs.in(own).by, has: ({ id }: Member) => clubOf(id) === own, tenant: club(own) };
+  }
 
   #write(tx: Transaction, rows: readonly Member[]): readonly Member[] {
     for (const row of rows) tx.set(this.#key(row.id), row, { keepExpiry: row.id >= residents });
@@ -250,6 +299,9 @@ function accesses(type: Access['type'], rows: readonly Member[]): Access[] {
   return rows.filter(({ id }) => id < residents).map(({ id, by }) => ({ type, key: `member${id}`, value: by || null }));
 }
 
-export const lookups: MakeWorkload = (_random, _nowMs, chronicle) => new Lookups(false, chronicle);
+export const lookups: MakeWorkload = (_random, _nowMs, chronicle) => new Lookups('plain', chronicle);
 /** Needs feature level 6. */
-export const versionedLookups: MakeWorkload = (_random, _nowMs, chronicle) => new Lookups(true, chronicle);
+export const versionedLookups: MakeWorkload = (_random, _nowMs, chronicle) => new Lookups('versioned', chronicle);
+
+/** Members are in two tenants, and both indexes are global too. */
+export const tenantLookups: MakeWorkload = (_random, _nowMs, chronicle) => new Lookups('tenants', chronicle);

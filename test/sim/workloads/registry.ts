@@ -6,7 +6,7 @@ import { families } from './families.ts';
 import { jobEdits, jobLimits } from './job-controls.ts';
 import { loads } from './loads.ts';
 import { ledger } from './ledger.ts';
-import { lookups, versionedLookups } from './lookups.ts';
+import { lookups, tenantLookups, versionedLookups } from './lookups.ts';
 import { multi } from './multi.ts';
 import { orderEntry } from './order-entry.ts';
 import { outbox } from './outbox.ts';
@@ -35,4 +35,5 @@ export const workloads: Readonly<Record<string, MakeWorkload>> = {
   'order-entry': orderEntry,
   lookups,
   'versioned-lookups': versionedLookups,
+  'tenant-lookups': tenantLookups,
 };

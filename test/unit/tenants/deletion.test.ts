@@ -17,7 +17,7 @@ describe('the deletion of a tenant', () => {
       await fill(db, 'a', 510);
       await fill(db, 'b', 1);
       expect(await db.deleteAll(org('a'), { dryRun: true })).toBe(510);
-      let recreated;
+      let recreated: Promise<unknown> | undefined;
       const onProgress = () => void (recreated ??= db.set(user.in('a')(0), { email: 'a1' }));
       expect(await db.deleteAll(tenant('org')('a'), { onProgress })).toBe(510);
       await recreated;
@@ -53,7 +53,7 @@ describe('the deletion of a tenant', () => {
           (n) => db.transaction((tx) => void (tx.set(['plain', n], 1), tx.set(tally.in('a')(n), 1))),
         ];
         const writers = upTo(24).map(async (n) => {
-          for (const _ of upTo(200)) await kinds[n % 3]?.(n);
+          for (let i = 0; i < 200; i++) await kinds[n % 3]?.(n);
         });
         const ends = Promise.allSettled(writers);
         await sleep(20);

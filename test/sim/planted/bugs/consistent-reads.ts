@@ -127,7 +127,7 @@ export const consistentReadBugs: readonly PlantedBug[] = [
   scripted('snapshot-reads-not-validated', 'A writer on a snapshot commits without its reads.', {
     module: run,
     find: 'this.$footprint.order($what)',
-    where: ["this.$isOn = flagOf('snapshot', $given);"],
+    where: ["this.$isOn = $hasTenant || flagOf('snapshot', $given);"],
     replace: '{ ...this.$footprint.order($what), ...(this.$isOn && { reads: [], ranges: [] }) }',
   }),
   scripted('snapshot-commits-beyond-limits', 'An attempt commits although it has stopped recording its reads.', {
