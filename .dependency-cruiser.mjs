@@ -254,7 +254,7 @@ room('testing', '^node/testing/index[.]ts$', ...product, 'simulator');
 room('order-entry', '^bench/order-entry/(application|inputs|rows)[.]ts$', ...product);
 room(
   'sim',
-  '^test/sim/(?!planted/|workflows/|gateway/|restored/|schemas/|backup-life/|ordinary/|lookups/(runs|scripts)|.*[.]test[.]ts$)',
+  '^test/sim/(?!planted/|workflows/|gateway/|restored/|schemas/|backup-life/|ordinary/|lookups/(runs|scripts|tenant)|.*[.]test[.]ts$)',
   ...product,
   'simulator',
   'order-entry',

@@ -2,7 +2,7 @@
 import { tenant, type Database, type Transaction } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { readCopy } from '../../../client/schemas/records.ts';
-import { simulate } from '../../../node/testing/api/simulate.ts';
+import { simulate } from '../../../node/testing/index.ts';
 
 const org = tenant('org');
 const first = org.space<string, 'text'>('note', { by: { text: (text) => text } });

@@ -188,7 +188,10 @@ export const savedReadBugs: readonly PlantedBug[] = [
   {
     name: 'index-rows-of-system',
     wrong: 'A node follows an index entry to a system key.',
-    patches: [{ module: 'client/formats/index-entry.ts', find: 'isTupleKey($key) && $isOfSpace', replace: 'true' }],
+    patches: [
+      { module: 'client/formats/index-entry.ts', find: 'isTupleKey($key)', replace: 'true' },
+      { module: 'client/formats/index-entry.ts', in: 'rowKeyAt', find: 'mayPointTo($a, $b, $c, $d)', replace: 'true' },
+    ],
   },
   {
     name: 'conflicts-without-right',
