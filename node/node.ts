@@ -59,6 +59,7 @@ export class Node {
   readonly #trace: TraceRecorder;
   readonly #clients: Clients;
   readonly #ticker: Ticker;
+  #readiness: Readiness | null = null;
   readonly #startedAtMs: number;
   /**
    * Called when the node has stopped because its disk has forgotten what others know of it, or to take over their placement. Another node
@@ -326,14 +327,18 @@ export class Node {
       ledger: this.#ledger, restart: () => this.onRestart(),
     });
     this.#parts.peers.reportTo(this.#dispatch);
-    const { peers, exchange, health } = this.#parts;
+    const { peers, exchange, health, levels } = this.#parts;
     this.#views.reportTo({
       tellPeers: (notice) => peers.sendToAll(notice), mayAdopt: (next) => this.#mayAdopt(next),
       adopted: (view) => this.#adopted(view),
     });
     const agreements = () => exchange.agreements;
     const fault = () => (health.isOwnFault(this.#id, health.faultOf(this.#id)) ? health.faultOf(this.#id) : null);
-    const readiness = new Readiness({ nowMs: this.#nowMs, store: this.#store, agreements, fault, isUp: (node) => peers.isUp(node) });
+    const readiness = new Readiness({
+      nowMs: this.#nowMs, store: this.#store, topology: this.#topology, levels, agreements, fault, isUp: (node) => peers.isUp(node),
+      misses: (observer, node) => peers.records.get(observer)?.condition.complaints.get(node)?.fault === 'unreachable',
+    });
+    this.#readiness = readiness;
     const objection = (): string | null => (this.#handover === null ? readiness.objection : 'it is stopping');
     const scrape = (request: WebRequest): WebAnswer => this.#part.metrics.scrape(request, this.#config, objection() === null);
     const audited = <A extends WebAnswer | null>(page: string, request: Pick<WebRequest, 'channel' | 'authorization'>, response: A): A => {
@@ -480,6 +485,7 @@ export class Node {
         this.#part.exchangeWithAll();
       }
       this.#dispatch?.tick();
+      this.#readiness?.tick();
       // Only a client with a choice of replicas can avoid a slow disk.
       if (this.#clients.size > 0 && this.#topology.view.replicationFactor > 2) this.#store.probeDisk();
     });

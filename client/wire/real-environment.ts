@@ -25,7 +25,7 @@ const randomPoolWords = 1_024;
 
 const outside = new AsyncResource('DTP_ENVIRONMENT');
 
-export function realEnvironment(tls?: TlsDialing): Environment {
+export function realEnvironment(tls?: TlsDialing, lookup?: DialOptions['lookup']): Environment {
   const pool = new Uint32Array(randomPoolWords);
   let taken = randomPoolWords;
   const common = {
@@ -44,7 +44,7 @@ export function realEnvironment(tls?: TlsDialing): Environment {
   const doors = (isIdle: boolean): Environment => ({
     ...common,
     after: (delayMs, action) => after(delayMs, action, isIdle),
-    dial: (url) => dial(url, { isIdle, tls }),
+    dial: (url) => dial(url, { isIdle, tls, lookup }),
   });
   return { ...doors(false), background: doors(true) };
 }

@@ -1,21 +1,19 @@
 /**
- * A node is ready when it votes and serves reads, and has been equal to all live replicas once since it started.
+ * A node is ready when it votes and serves reads, and its peers have counted on it once since it started.
  *
  * In a rolling restart or replacement, the operator may continue when this node is ready: no data then depends on the
- * next node alone. A node stays ready when others fail, or one failure would take all out of service. For the same
- * reason a node that starts while all others are down becomes ready. Only a new node waits for all others, because it
- * cannot know whether the cluster is new or its own disk was lost.
+ * next node alone. A node stays ready when others fail, or one failure would take all out of service. A starting node
+ * cannot tell a peer that is down from one whose address is stale, so it needs a majority, which knows the difference.
  */
 import { healthFaults, type HealthFault } from '../../client/wire/messages/health.ts';
 import type { SyncState } from '../store/sync-state.ts';
 import type { Admission } from '../store/admission.ts';
 import type { OwnIdentity } from '../store/identity/own-identity.ts';
+import { levelOfHealth } from '../../client/wire/messages/healing-messages.ts';
+import type { Topology } from '../membership/topology.ts';
 
-/**
- * By then every live node has dialled a starting one: links retry at least every two seconds
- * (client/wire/transport/link.ts).
- */
-const arrivalMs = 3_000;
+/** Where peers do not report whom they miss, a node waits this long for an absent one. It outlasts a DNS cache of 60 s. */
+const unreportedAbsenceMs = 75_000;
 
 export interface ReadinessOptions {
   readonly nowMs: () => number;
@@ -27,6 +25,10 @@ export interface ReadinessOptions {
   /** The anti-entropy state with each node that shares partitions with this one. */
   readonly agreements: () => readonly { readonly id: string; readonly lastAgreementMs: number | null }[];
   readonly isUp: (node: string) => boolean;
+  /** Whether the first node reports that it has no session with the second. */
+  readonly misses: (observer: string, node: string) => boolean;
+  readonly topology: Pick<Topology, 'self' | 'currentGroups' | 'out'>;
+  readonly levels: { readonly current: number };
   /** Why the other nodes find this one unhealthy, unless the load on the cluster may explain it. */
   readonly fault?: () => HealthFault | null;
 }
@@ -39,6 +41,11 @@ export class Readiness {
   constructor(options: ReadinessOptions) {
     this.#options = options;
     this.#startedAtMs = options.nowMs();
+  }
+
+  /** The result must not depend on whether a probe came before a peer failed. */
+  tick(): void {
+    if (!this.#hasCaughtUp) this.#hasCaughtUp = this.objection === null;
   }
 
   /** Why the node is not ready, or null if it is. */
@@ -56,12 +63,20 @@ export class Readiness {
   }
 
   #catchUp(): string | null {
-    const { agreements, isUp, nowMs } = this.#options;
+    const { agreements, isUp, misses, topology, levels, nowMs } = this.#options;
+    const { self, currentGroups, out } = topology;
+    if (currentGroups.some(({ members, majority }) => members.includes(self) && members.filter(isUp).length < majority))
+      return 'it is not connected to a majority of the replicas';
     const all = agreements();
-    const behind = all.filter(({ id, lastAgreementMs }) => isUp(id) && lastAgreementMs === null).length;
+    const connected = all.filter(({ id }) => isUp(id));
+    const behind = connected.filter(({ id, lastAgreementMs }) => lastAgreementMs === null || misses(id, self)).length;
     if (behind > 0) return `it is being compared with ${behind} of the other nodes`;
-    const isEarly = nowMs() - this.#startedAtMs < arrivalMs;
-    if (isEarly && !all.every(({ id }) => isUp(id))) return 'it has just started, and other nodes may still connect';
+    const isDown = (node: string): boolean =>
+      levels.current < levelOfHealth
+        ? nowMs() - this.#startedAtMs >= unreportedAbsenceMs
+        : connected.every(({ id }) => misses(id, node));
+    const awaited = all.filter(({ id }) => !isUp(id) && !out.includes(id) && !isDown(id)).length;
+    if (awaited > 0) return `it is not connected to ${awaited} of the other nodes, which may be running`;
     this.#hasCaughtUp = true;
     return null;
   }

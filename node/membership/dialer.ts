@@ -2,9 +2,9 @@
  * Decides which node dials which. In each pair, the node whose ID sorts first maintains a link, to the address in its
  * configuration or else in the view.
  *
- * After a membership change that is not enough: the dialling node may not know the other node or its address. So a node
- * that lacks a session also knocks (dials once) every second at each address that no link tries. The response shows a
- * node that is never dialled why it is not.
+ * That is not enough: a DNS cache may have the former address of a restarted node, and after a membership change the
+ * dialling node may not know the other one. So a node that lacks a session also knocks (dials once) every second at each
+ * address that no link tries. The response also shows a node that is never dialled why it is not.
  */
 import type { Environment } from '../../client/wire/environment.ts';
 import { Link, type LinkOptions } from '../../client/wire/transport/link.ts';
@@ -30,8 +30,6 @@ export interface DialerOptions {
 }
 
 const knockIntervalMs = 1_000;
-/** While a node is on the view of its configuration, it knocks only after this long without any session. */
-const isolationMs = 10_000;
 
 export class Dialer {
   readonly #options: DialerOptions;
@@ -116,12 +114,9 @@ export class Dialer {
 
   #knockIfDue(node: string): void {
     const { runtime, topology, sessions } = this.#options;
-    const isFirstView = topology.full === null;
     const nowMs = runtime.clock.monotonicMs();
-    if (this.#knocks.has(node) || (isFirstView ? sessions.size > 0 : sessions.has(node)))
-      this.#triedAtMs.set(node, nowMs);
-    if (nowMs - (this.#triedAtMs.get(node) ?? Number.NEGATIVE_INFINITY) < (isFirstView ? isolationMs : knockIntervalMs))
-      return;
+    if (this.#knocks.has(node) || sessions.has(node)) this.#triedAtMs.set(node, nowMs);
+    if (nowMs - (this.#triedAtMs.get(node) ?? Number.NEGATIVE_INFINITY) < knockIntervalMs) return;
     const urls = this.#addressesOf(node).slice(node > topology.self ? 1 : 0);
     const count = this.#knockCounts.get(node) ?? 0;
     this.#triedAtMs.set(node, nowMs);

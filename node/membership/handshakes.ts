@@ -165,11 +165,12 @@ export class Handshakes {
     if (typeof theirs !== 'string' && theirs.epoch > view.epoch) return this.#removalOf(node, null);
     const removal = this.#removalOf(node, typeof url === 'string' ? url : null);
     if (removal !== null) return removal;
-    if (!view.members.some(({ id }) => id === node))
-      return refusal('wrong-node', `node ${node} is not a member of cluster ${view.cluster}`);
-    return knocks === true && full === null
-      ? refusal('unreachable', 'the membership has not changed, so this node is the one that dials')
-      : null;
+    const member = view.members.find(({ id }) => id === node);
+    if (member === undefined) return refusal('wrong-node', `node ${node} is not a member of cluster ${view.cluster}`);
+    if (knocks !== true || full !== null) return null;
+    // A process that runs on a copy of the member's directory must not displace it.
+    if (this.#isConnected(node)) return refusal('unreachable', `node ${node} is connected already`);
+    return url === member.url ? null : refusal('unreachable', `the configuration has node ${node} at ${member.url}`);
   }
 
   #removalOf(node: string, url: string | null): Refuse | null {

@@ -13,6 +13,7 @@ import type { ListenAddress } from './port/listen-address.ts';
 import type { NodeLog } from './log.ts';
 import { connectionsMax } from './machine.ts';
 import { processUsage } from './process-usage.ts';
+import { sharedLookup } from './port/shared-lookup.ts';
 import { RealDisk } from './real-disk.ts';
 import { restartCheck } from './restart-check.ts';
 import type { Listener, NodeEncryption, Runtime } from './runtime.ts';
@@ -34,7 +35,7 @@ export interface RealRuntimeOptions {
 /** In which a node dials with its certificate, if it has one. */
 export function environmentOf(guard: Guard | undefined): Environment {
   const { credentials, allowPlain = false } = guard ?? {};
-  return realEnvironment(credentials ? { context: () => credentials.context, allowPlain } : undefined);
+  return realEnvironment(credentials ? { context: () => credentials.context, allowPlain } : undefined, sharedLookup);
 }
 
 /** Throws what the file system throws if the directory can't be had. */

@@ -1,5 +1,5 @@
 /** Opens the TLS socket for a WebSocket. Nothing is sent until the peer has presented a valid node certificate. */
-import { connect as connectPlain, isIP, type Socket } from 'node:net';
+import { connect as connectPlain, isIP, type LookupFunction, type Socket } from 'node:net';
 import { connect, type SecureContext } from 'node:tls';
 import { subjectInWords, type PeerCertificate } from '../transport/channel.ts';
 import { DtpError } from '../errors.ts';
@@ -25,13 +25,14 @@ const isPlainResponse = ({ message }: Error): boolean => /wrong version number|p
 /** Returns a function that destroys the socket. `isIdle`: the socket does not keep the process alive. */
 export function dialTls(
   tls: TlsDialing,
-  { host, port }: { host: string; port: number },
+  { host, port, lookup }: { host: string; port: number; lookup?: LookupFunction },
   isIdle: boolean,
   outcome: Outcome,
 ): () => void {
   const secure = connect({
     host,
     port,
+    lookup,
     ...(isIP(host) === 0 && { servername: host }),
     secureContext: tls.context(),
     // The certificate is verified below. Its URI identifies the node, whatever the host name.

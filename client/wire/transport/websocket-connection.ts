@@ -10,7 +10,7 @@
  * nobody has to handle messages of a connection that it gave up.
  */
 import type { ClientRequest } from 'node:http';
-import type { Socket } from 'node:net';
+import type { LookupFunction, Socket } from 'node:net';
 import { WebSocket, type ClientOptions } from 'ws';
 import type { Channel, PeerCertificate } from './channel.ts';
 import type { Connection } from '../environment.ts';
@@ -42,6 +42,7 @@ export interface DialOptions {
   readonly isIdle?: boolean;
   /** With it every address is dialled by TLS. Without, those of `wss://` are, as a proxy that the system's authorities vouch for. */
   readonly tls?: TlsDialing | undefined;
+  readonly lookup?: LookupFunction | undefined;
 }
 
 export class WebSocketConnection implements Connection {
@@ -75,7 +76,7 @@ export class WebSocketConnection implements Connection {
   }
 
   /** Throws a SyntaxError if it is no WebSocket address. */
-  static dial(url: string, { timeoutMs = handshakeTimeoutMs, isIdle = false, tls }: DialOptions = {}): WebSocketConnection {
+  static dial(url: string, { timeoutMs = handshakeTimeoutMs, isIdle = false, tls, lookup }: DialOptions = {}): WebSocketConnection {
     let certificate: PeerCertificate | null = null;
     let endHandshake = nothing;
     // Node's HTTP client takes a socket by callback too, which the types of ws don't know.
@@ -87,7 +88,7 @@ export class WebSocketConnection implements Connection {
       endHandshake = dialTls(tls, to, isIdle, { opened, failed: done });
     }) as unknown as ClientOptions['createConnection'];
     const idleOptions = isIdle && { finishRequest: sendFromIdleSocket, closeTimeout: idleCloseTimeoutMs };
-    const options = { ...socketOptions, generateMask: zeroMask, ...idleOptions };
+    const options = { ...socketOptions, generateMask: zeroMask, ...idleOptions, ...(lookup && { lookup }) };
     const connection = new WebSocketConnection(new WebSocket(url, { ...options, ...(createConnection && { createConnection }) }));
     connection.#socket.on('upgrade', ({ socket }) => {
       connection.#stream = socket;

@@ -49,23 +49,29 @@ describe('a node', () => {
       admission: { refusal: null as string | null },
       agreements: [agreed('n2', null), agreed('n3', null)],
       up: new Set<string>(),
+      missed: [],
+      levels: { current: 6 },
+      topology: { self: 'n1', out: [], currentGroups: [{ members: ['n1', 'n2', 'n3'], majority: 2 }] },
     };
     const agreements = () => world.agreements;
     const readiness = new Readiness({
       nowMs: () => world.nowMs,
       store: world,
       agreements,
-      isUp: (id) => world.up.has(id),
+      isUp: (id) => id === 'n1' || world.up.has(id),
+      misses: (_observer, id) => world.missed.includes(id),
+      levels: world.levels,
+      topology: world.topology,
     });
     return { world, objection: () => readiness.objection };
   }
 
   it('is ready once it has been in sync with all others, and stays ready when they fail or return lagging', () => {
     const { world, objection } = node();
-    expect(objection()).toContain('just started');
+    expect(objection()).toContain('a majority');
     world.up.add('n2');
     world.agreements = [agreed('n2', 5), agreed('n3', null)];
-    expect(objection()).toContain('just started');
+    expect(objection()).toContain('may be running');
     world.up.add('n3');
     expect(objection()).toContain('compared with 1 of the other nodes');
     world.nowMs = 60_000;
@@ -79,20 +85,24 @@ describe('a node', () => {
     expect(objection()).toBeNull();
   });
 
-  it('is ready without the others once they have had time to connect, or if there are none', () => {
+  it.each([
+    ['the other peer misses it too', (world) => (world.missed = ['n3'])],
+    ['it is being evacuated', (world) => (world.topology.out = ['n3'])],
+    ['it has long been absent, and peers cannot report that', (world) => (world.levels.current = 4)],
+  ])('is ready without a peer only if %s', (_why, change) => {
     const { world, objection } = node();
-    world.nowMs = 2_900;
-    expect(objection()).toContain('just started');
-    world.nowMs = 3_000;
+    world.nowMs = 3_600_000;
+    world.up.add('n2');
+    world.agreements = [agreed('n2', 5), agreed('n3', null)];
+    expect(objection()).toContain('may be running');
+    change(world);
     expect(objection()).toBeNull();
-    const single = node();
-    single.world.agreements = [];
-    expect(single.objection()).toBeNull();
   });
 
   it('is not ready while it is new, out of sync or can’t write, however long that takes', () => {
     const { world, objection } = node();
     world.nowMs = 3_600_000;
+    world.agreements = world.topology.currentGroups = [];
     expect(objection()).toBeNull();
     world.admission.refusal = "the journal can’t be written: ENOSPC, open '/var/lib/dtp'";
     expect(objection()).toBe('its disk is rejecting writes');

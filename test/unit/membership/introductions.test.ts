@@ -6,17 +6,18 @@ import { Topology } from '../../../node/membership/topology.ts';
 import { viewOf } from '../commit/topologies.ts';
 import { identityOf } from './identities.ts';
 
-const nodeOf = (self: string, known: number): Handshakes =>
+const nodeOf = (self: string, known: number, { url, isConnected = false } = {}): Handshakes =>
   new Handshakes(
     {
       topology: new Topology(viewOf(3), self),
       identity: { storeId: self, incarnation: 1, rebornAt: 0, nonce: 1 },
+      url,
       openedAt: 0,
       levels: { current: 1, known, met: () => {}, objectionTo: () => null },
       placement: { viewIn: () => viewOf(3), meet: () => null, clusterIdentity: identityOf(self) },
       histories: { latestOf: () => null },
     },
-    () => false,
+    () => isConnected,
   );
 
 it.each([
@@ -34,3 +35,12 @@ it.each([
     expect(dialer.judgeWelcome('n2', welcome)?.[1]).toBe(rejection);
   },
 );
+
+it('a knock displaces no session, and must come from the configured address', () => {
+  const answer = (url: string, isConnected: boolean) =>
+    nodeOf('n1', 2, { isConnected }).judgeHello(nodeOf('n2', 2, { url }).hello('n1', 2, true));
+  const { url } = viewOf(3).members[1];
+  expect(answer(url, false)[3]).toBe('n1');
+  expect(answer(url, true)[2]).toContain('connected already');
+  expect(answer('ws://copy:1', false)[2]).toContain('the configuration has');
+});
