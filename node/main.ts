@@ -353,6 +353,7 @@ async function serve(place: Place, config: ClusterConfig, json: boolean, mark: G
     if (running.state !== 'stopping') running.stop('the parent process is gone');
   };
   process.on('disconnect', onLeft);
+  process.on('message', (message: { event?: unknown } | null) => message?.event === 'ping' && tellParent({ event: 'pong' }));
   // It may have gone while this program was being loaded.
   if (process.connected === false) onLeft();
 }

@@ -22,6 +22,7 @@ import {
 } from './node-process.ts';
 import { directoryOf, type Processes } from './node-processes.ts';
 import { Restarts, restartInWords } from './restarts.ts';
+import { killWhenStuck, stuckAfterMs } from './watchdog.ts';
 
 const joinPauseMs = { first: 2_000, max: 60_000 } as const;
 
@@ -116,6 +117,8 @@ export class Supervisor {
       const node = spawnNode(options, joining === null ? undefined : linesBesideBar(terminal, options));
       this.#processes.set(options.id, node);
       if (isFirst && joining !== null) void node.ready.then(() => followJoin(options, joining, terminal, following));
+      const stuck = `${options.id} has not responded for ${stuckAfterMs / 1_000} s: killing it.`;
+      if (this.#hasSeveral) void node.ready.then(() => killWhenStuck(node.child, () => terminal.note(stuck)));
       const ended = await node.ended;
       const pauseMs = this.#pauseMsAfter(options, ended, restarts, performance.now() - startedAtMs);
       if (pauseMs === null) return shellCode(ended);
