@@ -34,7 +34,7 @@ export function diagnose(whole: ClusterState): ClusterProblem[] {
   return [
     ...nodeItems(state),
     ...healingProblems(whole.nodes),
-    ...unevenShares(whole.groups),
+    ...unevenShares(whole.groups, whole.nodes),
     ...transactionItems(state),
     ...connectionItems(state),
     ...noticesOf(state.nodes, state.formatKey),

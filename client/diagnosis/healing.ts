@@ -1,5 +1,7 @@
 /** Merges and describes what the nodes report about self-healing. */
-import { absentEvacuated, bestInformedFirst, sickMembers } from '../admin/status.ts';
+import { machineOf, membersBy, zoneOf } from '../wire/placement/domains.ts';
+import type { Member } from '../wire/placement/view.ts';
+import { absentEvacuated, bestInformedFirst, newestOf, sickMembers } from '../admin/status.ts';
 import { formatDate } from '../text/dates.ts';
 import { duration } from '../text/duration.ts';
 import { levelOfHealing } from '../wire/messages/healing-messages.ts';
@@ -113,9 +115,26 @@ function whyAbsent(id: string, nodes: readonly NodeReport[]): string {
 
 const shareFactorMax = 1.5;
 
+/** Regions, zones or machines that grow in turn differ by one step: a machine, or else a member. */
+function growsInTurn(members: readonly Member[]): boolean {
+  const sizesBy = (nameOf: (member: Member) => unknown): number[] =>
+    Array.from(membersBy(members, nameOf).values(), ({ length }) => length);
+  const step = Math.min(...sizesBy(machineOf));
+  const gaps = [sizesBy(({ region }) => region), sizesBy(zoneOf)].map(
+    (sizes) => Math.max(...sizes) - Math.min(...sizes),
+  );
+  return Math.max(...gaps) > 0 && Math.max(...gaps) <= step;
+}
+
 /** A member's fair share is its part, by weight, among the members that hold partitions. */
-export function* unevenShares(groups: ReplicaGroups | undefined): Generator<ClusterProblem> {
-  if (groups === undefined) return;
+export function* unevenShares(
+  groups: ReplicaGroups | undefined,
+  nodes: readonly NodeReport[] = [],
+): Generator<ClusterProblem> {
+  const { moves = null, evacuated = [] } = newestOf(nodes) ?? {};
+  // During a change, the shares are not final.
+  if (groups === undefined || moves !== null) return;
+  if (evacuated.length === 0 && growsInTurn(groups.view.members)) return;
   const holders = groups.view.members
     .map(({ id, weight }) => ({ id, weight, held: groups.shareOf(id) }))
     .filter(({ held }) => held > 0);

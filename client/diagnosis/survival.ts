@@ -48,10 +48,10 @@ export function survivalOf(groups: ReplicaGroups, canVote: (node: string) => boo
   };
 }
 
-/** Says nothing about machines if none is named, nor about zones and regions if neither is. */
+/** Says nothing about machines if none is named, nor about regions if no zone or region is. */
 export function describeSurvival({ failureDomains }: Survival): string[] {
   const isWorthALine = (kind: DomainKind): boolean =>
-    failureDomains.some((domain) => (domain.kind === 'machine') === (kind === 'machine'));
+    failureDomains.some((domain) => kind === 'zone' || (domain.kind === 'machine') === (kind === 'machine'));
   return domainKinds.filter(isWorthALine).map((kind) => {
     const domains = failureDomains.filter((domain) => domain.kind === kind);
     if (domains.length === 0) return `No member has a ${kind}, so the effect of losing one is unknown`;

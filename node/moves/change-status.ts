@@ -118,7 +118,10 @@ function neededLinks(view: FullView, reports: Reports, health: Fitness): string[
 /** Where the configuration differs from the view, on which it no longer has any effect. */
 export function differencesOf(configured: View | null, view: FullView): string[] {
   if (configured === null) return [];
-  const [inFile, actual] = [configured, { ...view, ...shapeOf(view) }].map(placementInWords);
+  // On Kubernetes the scheduler chooses the zones, so the file names none.
+  const namesZones = configured.members.some(({ zone }) => zone !== null);
+  const members = shapeOf(view).members.map((member) => (namesZones ? member : { ...member, zone: null }));
+  const [inFile, actual] = [configured, { ...view, members }].map(placementInWords);
   const addresses = configured.members.flatMap(({ id, url }) => {
     const member = view.members.find((each) => each.id === id);
     return member === undefined || member.url === url ? [] : [`it has ${id} at ${url}, the cluster at ${member.url}`];

@@ -85,6 +85,19 @@ function groupsOf(view) {
   return new ReplicaGroups(view, (each) => groups[each]);
 }
 
+it('growth raises no warning about shares, but an evacuation does', () => {
+  const warnings = (view, membership = {}) => [
+    ...unevenShares(groupsOf(view), [{ reachable: true, epoch: 2, membership: { moves: null, ...membership } }]),
+  ];
+  let view = zoned(3);
+  for (const at of [3, 4, 5, 6, 7]) {
+    view = after({ view, ...planFor(view, { join: [inZone(at)] }) });
+    expect(warnings(view)).toEqual([]);
+  }
+  expect(warnings(cluster([1, 3, 3]), { moves: { left: 5 } })).toEqual([]);
+  expect(warnings(zoned(5), { evacuated: ['n6'] })).toHaveLength(1);
+});
+
 it('three single joins to 21 nodes in three zones keep the chain, and copy little', () => {
   let [view, copies] = [zoned(21, 1_024), 0];
   for (const at of [21, 22, 23]) {
