@@ -19,7 +19,7 @@ room('scripts', '^[.]ci/');
 room('client/wire', '^client/(wire|formats)/');
 // A process's exclusive resources (its data directory and address) and its exit codes.
 const claims =
-  '(directory-lock|file-lock|bun-lock|sync-directory|replace-file|port/probe-address|port/listen-address|exit-codes)[.]ts$';
+  '(directory-lock|file-lock|bun-lock|sync-directory|replace-file|port/probe-address|port/listen-address|exit-codes|memory-limit)[.]ts$';
 room('claims', `^node/runtime/${claims}`);
 // Nodes, clients and commands share one configuration reader.
 room('client/config', '^client/config/', 'client/wire', 'claims');
@@ -124,7 +124,7 @@ room(
 room('config', '^node/config[.]ts$', ...ground, 'client', 'client/config', 'claims', 'store');
 const storage = [...ground, 'runtime', 'counters', 'store/ground', 'store/journal', 'store', 'config'];
 room('http', '^node/http/', ...storage);
-room('admission', '^node/admission/', ...ground);
+room('admission', '^node/admission/', ...ground, 'runtime');
 room('clients', '^node/clients/', ...ground, 'runtime', 'counters', 'admission');
 room('membership', '^node/membership/', ...storage);
 const logic = [...storage, 'membership', 'admission'];

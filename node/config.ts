@@ -24,6 +24,7 @@ import { commitProtocols, type CommitProtocolName } from '../client/wire/message
 import { isTlsUrl } from '../client/wire/transport/scheme.ts';
 import type { Member, View } from '../client/wire/placement/view.ts';
 import { parseListenAddress } from './runtime/port/listen-address.ts';
+import { withinMemory } from './runtime/memory-share.ts';
 
 /** How the log is written; its place is the process's standard output. */
 export const logLevels = ['debug', 'info', 'warn', 'error'] as const;
@@ -117,13 +118,13 @@ const store = section({
   /** What a restart may have to read of the journal. Rows count, not bytes, some 10 µs each on an idle machine: 100 MiB take a second or two in values of kilobytes, 9 s in values of 100 bytes, and longer where others need the processor. At a quarter of it a checkpoint begins, at its end new work waits. Four overlays, for a key that is written again and again takes room in the journal alone. */
   journalBytesMax: whole(4 * (limits.frameBytesMax + MiB), 65_536 * MiB).default(256 * MiB),
   /** Committed versions not yet in the table, in memory. It bounds the replay after a restart too. The largest transaction fits twice. */
-  overlayBytesMax: whole(2 * limits.transactionBytesMax, 16_384 * MiB).default(64 * MiB),
+  overlayBytesMax: whole(2 * limits.transactionBytesMax, 16_384 * MiB).default(() => withinMemory(64 * MiB)),
   /** Of keys that are written often only the last version is, and neighbours are written together: the longer the cheaper. One is spread over up to half of it. What a restart replays is bounded by bytes. */
   checkpointIntervalMs: whole(10, 600_000).default(10_000),
   /** Keys per transaction of the table. Transactions of many thousands leave a free list that slows down all later ones. */
   checkpointSliceKeys: whole(1, 1_000).default(500),
   /** Versions kept in memory to check reads against, about 200 bytes each; a look-up in the table costs a hundred times more. */
-  headCacheEntries: whole(0, 100_000_000).default(200_000),
+  headCacheEntries: whole(0, 100_000_000).default(() => withinMemory(200_000)),
 });
 
 const { windowMs: historyMs, bytesMax: historyBytes } = historyLimits;

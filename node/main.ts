@@ -46,7 +46,9 @@ import type { Guard } from './runtime/port/guarded-port.ts';
 import { parseListenAddress, type ListenAddress } from './runtime/port/listen-address.ts';
 import { whileReading } from './runtime/lmdb-table.ts';
 import { makeLog } from './runtime/log.ts';
-import { addressSpaceFault, isInMemory, warnOfMeans } from './runtime/machine.ts';
+import { isInMemory, limitFault, warnOfMeans } from './runtime/machine.ts';
+import { memoryLimitBytes, memoryShareOf } from './runtime/memory-limit.ts';
+import { setMemoryShare } from './runtime/memory-share.ts';
 import { say } from './runtime/output.ts';
 import { probeAddress } from './runtime/port/probe-address.ts';
 import { environmentOf, realRuntime, type RealRuntimeOptions } from './runtime/real.ts';
@@ -178,6 +180,7 @@ function tellParent(message: object): void {
 async function main(): Promise<void> {
   // A bound on the size of files is one more way in which a disk can be full, and no end.
   process.on('SIGXFSZ', () => {});
+  setMemoryShare(memoryShareOf(memoryLimitBytes()));
   const args = readArguments();
   const { config: file, id, json, restore: from, acceptLoss } = args;
   const refuse = (error: unknown): never => end(error instanceof ClusterFileError ? 'configuration' : 'fatal', (error as Error).message);
@@ -280,7 +283,7 @@ const failureAt = ({ id, directory, listenAt }: Place, damage?: DamageHandler) =
 
 /** Tries the address, and takes the data directory. */
 async function claim(place: Place): Promise<DirectoryLock> {
-  const fault = addressSpaceFault();
+  const fault = limitFault();
   if (fault !== null) end('configuration', `node ${place.id} did not start: ${fault}`);
   await probeAddress(place.listenAt).catch(failureAt(place));
   orElse(() => keepToOwner(place.directory), failureAt(place));

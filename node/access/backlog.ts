@@ -1,4 +1,6 @@
 /** Limits the memory held by responses that authenticated clients do not read. */
+import { withinMemory } from '../runtime/memory-share.ts';
+
 const MiB = 1_024 * 1_024;
 
 export const backlogBounds = {
@@ -26,7 +28,7 @@ export class Backlog<R extends Receiver> {
     this.#aboveSinceMs = new Map(above.map((each) => [each, this.#aboveSinceMs.get(each) ?? nowMs]));
     let total = waiting.reduce((sum, { queuedBytes }) => sum + queuedBytes, 0);
     return waiting.filter((each) => {
-      const isOver = total > totalBytesMax || nowMs - (this.#aboveSinceMs.get(each) ?? nowMs) >= graceMs;
+      const isOver = total > withinMemory(totalBytesMax) || nowMs - (this.#aboveSinceMs.get(each) ?? nowMs) >= graceMs;
       if (isOver) total -= each.queuedBytes;
       return isOver;
     });

@@ -3,6 +3,7 @@ import { costPerKey, DelayWindow, type Slot } from '../../client/wire/transport/
 import { invariant } from '../invariant.ts';
 import type { Account } from './account.ts';
 import { FairQueue, type Share } from './fair-queue.ts';
+import { withinMemory } from '../runtime/memory-share.ts';
 
 export interface Work {
   readonly account: Account;
@@ -140,7 +141,10 @@ export class Gate {
       ticket.usesReserve = true;
       this.#reserveLeft -= cost;
       this.#run(ticket, ticket.queuedAtMs);
-    } else if (this.#waitingBytes >= waitingBytesMax.total && account.waitingBytes >= waitingBytesMax.perClient) {
+    } else if (
+      this.#waitingBytes >= withinMemory(waitingBytesMax.total) &&
+      account.waitingBytes >= waitingBytesMax.perClient
+    ) {
       ticket.state = 'ended';
       this.counters.refused++;
     } else {

@@ -10,7 +10,6 @@ import type { SyncState } from '../store/sync-state.ts';
 import type { Admission } from '../store/admission.ts';
 import type { OwnIdentity } from '../store/identity/own-identity.ts';
 import { levelOfHealth } from '../../client/wire/messages/healing-messages.ts';
-import type { Topology } from '../membership/topology.ts';
 
 /** Where peers do not report whom they miss, a node waits this long for an absent one. It outlasts a DNS cache of 60 s. */
 const unreportedAbsenceMs = 75_000;
@@ -27,7 +26,11 @@ export interface ReadinessOptions {
   readonly isUp: (node: string) => boolean;
   /** Whether the first node reports that it has no session with the second. */
   readonly misses: (observer: string, node: string) => boolean;
-  readonly topology: Pick<Topology, 'self' | 'currentGroups' | 'out'>;
+  readonly topology: {
+    readonly self: string;
+    readonly currentGroups: readonly { readonly members: readonly string[]; readonly majority: number }[];
+    readonly out: readonly string[];
+  };
   readonly levels: { readonly current: number };
   /** Why the other nodes find this one unhealthy, unless the load on the cluster may explain it. */
   readonly fault?: () => HealthFault | null;

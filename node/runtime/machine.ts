@@ -5,7 +5,7 @@
  * client could create no further file, and would reject writes for as long as its clients stayed.
  */
 import { statfsSync } from 'node:fs';
-import { totalmem } from 'node:os';
+import { memoryFault, memoryLimitBytes } from './memory-limit.ts';
 import type { Log } from './runtime.ts';
 
 /**
@@ -40,8 +40,10 @@ export function connectionsMax(): number {
   return Math.max(0, limitOf('open_files') - openFilesReserved);
 }
 
-/** A message with cause and remedy if the address space is too small for a node, or null. */
-export function addressSpaceFault(): string | null {
+/** A message with cause and remedy if the address space or the memory is too small for a node, or null. */
+export const limitFault = (): string | null => addressSpaceFault() ?? memoryFault(memoryLimitBytes());
+
+function addressSpaceFault(): string | null {
   // Node.js 20 reports bytes under this name. It could not have started with very few bytes, so a small number means
   // kbytes.
   const reported = limitOf('virtual_memory_kbytes');
@@ -58,7 +60,7 @@ export function isInMemory(directory: string): boolean {
 
 /** Warns at startup of limits that could stop the node weeks later. `bytes`: the memory that the settings allow. */
 export function warnOfMeans(log: Log, bytes: number): void {
-  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity);
+  const memoryBytes = memoryLimitBytes();
   if (bytes > memoryBytes) log.warn({ bytes, memoryBytes }, 'the store settings allow more memory than is available');
   const threads = Number(process.env['UV_THREADPOOL_SIZE'] ?? threadsMin);
   if (threads < threadsMin)

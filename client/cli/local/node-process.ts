@@ -11,6 +11,7 @@ import { constants } from 'node:os';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { nodeExitCodes } from '../../../node/runtime/exit-codes.ts';
+import { heapFlagsFor, memoryLimitBytes } from '../../../node/runtime/memory-limit.ts';
 import { isFaultSignal } from '../../config/crash-note.ts';
 import { networkFileSystem } from '../../config/network-file-system.ts';
 import { nodeFlags } from '../../index.ts';
@@ -87,7 +88,8 @@ export function spawnNode(options: NodeOptions, onLine?: OnLine): NodeProcess {
     ...(restore === undefined ? [] : ['--restore', restore.from, ...(restore.acceptLoss ? ['--accept-loss'] : [])]),
   ];
   const env = { ...process.env, UV_THREADPOOL_SIZE: String(Math.max(threadsMin, Number(process.env['UV_THREADPOOL_SIZE']) || 0)) };
-  const child = spawn(process.execPath, [...nodeFlags, options.program ?? program, ...flags], { stdio, detached: true, env });
+  const heapFlags = heapFlagsFor(nodeFlags, memoryLimitBytes());
+  const child = spawn(process.execPath, [...heapFlags, options.program ?? program, ...flags], { stdio, detached: true, env });
   if (onLine !== undefined) {
     for (const stream of ['stdout', 'stderr'] as const) {
       const input = child[stream];

@@ -1,7 +1,7 @@
 /** `dtp node --processes`: finds the members of this machine, and checks that all can run before any starts. */
-import { totalmem } from 'node:os';
 import path from 'node:path';
 import { nodeExitCodes } from '../../../node/runtime/exit-codes.ts';
+import { memoryLimitBytes } from '../../../node/runtime/memory-limit.ts';
 import { parseListenAddress } from '../../../node/runtime/port/listen-address.ts';
 import { probeAddress } from '../../../node/runtime/port/probe-address.ts';
 import { ClusterFile, dataDirectoryDefault } from '../../config/cluster-file.ts';
@@ -33,7 +33,7 @@ export function directoryOf({ id, config, dataDirectory }: JoinOptions): string 
 
 /** @throws InputError, NotStarted, ClusterFileError. */
 export async function processesOf(first: JoinOptions, count: number, terminal: Terminal): Promise<Processes> {
-  checkMemory(count, Math.min(totalmem(), process.constrainedMemory() || Infinity));
+  checkMemory(count, memoryLimitBytes());
   const { configOf } = await import('../../../node/config.ts');
   const config = first.config === undefined ? undefined : configOf(new ClusterFile(first.config));
   const listed = config?.view.members ?? [];

@@ -25,6 +25,7 @@ import { dropParse, isOrdered, lastVersion, parseBody, versionOfWrite, type Pars
 import type { HybridClock } from '../clock.ts';
 import { groupsInSync, type OnlyIn } from '../partial-vote.ts';
 import { CoordinatorHistories, type CoordinatorHistory } from './coordinator-histories.ts';
+import { DecidedBodies } from './decided-bodies.ts';
 import type { LedgerOptions, LedgerStore, Objection } from './ledger-types.ts';
 import { LockTable } from './locks.ts';
 import { RangeLocks } from './range-locks.ts';
@@ -51,6 +52,7 @@ export class Ledger implements JournalOwner {
   readonly #clock: HybridClock;
   readonly #nowMs: () => number;
   readonly #retained: RetainedOutcomes;
+  readonly #decidedBodies = new DecidedBodies(this.histories, () => this.#nowMs());
   readonly readWatermarks: ReadWatermarks;
   readonly rangeLocks: RangeLocks;
 
@@ -299,6 +301,7 @@ export class Ledger implements JournalOwner {
         return accept(txn, readAccepted(record));
       case Kind.outcome: {
         const { decision, body, others } = readOutcome(record);
+        if (txn.body !== null) this.#decidedBodies.makeRoomFor(txn.body);
         this.#decide(txn, decision, txn.body ?? body);
         return this.#indexMembers(txn, others);
       }

@@ -12,6 +12,7 @@ import type { Key, Version } from '../../../client/wire/messages/transaction.ts'
 import { behind } from './key-index.ts';
 import type { Page, PageWanted } from './page.ts';
 import { firstWhere } from './sorted.ts';
+import { withinMemory } from '../../runtime/memory-share.ts';
 
 interface Slot {
   lists: number;
@@ -38,7 +39,7 @@ export class FamilyCache {
   readonly #partitionOf: (key: Key) => number;
   readonly #bytesMax: number;
 
-  constructor(partitionOf: (key: Key) => number, bytesMax = bytesMaxDefault) {
+  constructor(partitionOf: (key: Key) => number, bytesMax = withinMemory(bytesMaxDefault)) {
     this.#partitionOf = partitionOf;
     this.#bytesMax = bytesMax;
   }

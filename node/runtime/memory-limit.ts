@@ -1,0 +1,24 @@
+/** Fits a node into the memory of its machine or container. */
+import { totalmem } from 'node:os';
+
+const MiB = 2 ** 20;
+/** The default sizes of caches and buffers are for this much. */
+const usualBytes = 1_024 * MiB;
+const leastBytes = 384 * MiB;
+
+export const memoryLimitBytes = (): number => Math.min(totalmem(), process.constrainedMemory() || Infinity);
+
+/** The cause and the remedy if a node cannot work within this limit, or null. */
+export function memoryFault(bytes: number): string | null {
+  if (bytes >= leastBytes) return null;
+  return `the memory limit is ${Math.floor(bytes / MiB)} MiB, and a node needs at least ${leastBytes / MiB} MiB. Raise the limit.`;
+}
+
+/** The factor for the default sizes. It falls faster than the limit, because Node.js itself needs a fixed amount. */
+export const memoryShareOf = (bytes: number): number => Math.min(1, (Math.max(bytes, leastBytes) / usualBytes) ** 2);
+
+/** Scales the heap sizes among these flags of Node.js. */
+export const heapFlagsFor = (flags: readonly string[], bytes: number): string[] =>
+  flags.map((flag) =>
+    flag.replace(/(?<=-space-size=)\d+/, (size) => `${Math.round(Number(size) * memoryShareOf(bytes))}`),
+  );
