@@ -1,11 +1,16 @@
 /** Docker Compose: one service and one volume for each node, on one machine. */
+import { createHash } from 'node:crypto';
 import { clusterFileName } from '../../config/cluster-file.ts';
 import { withScheme } from '../../wire/transport/scheme.ts';
 import { InputError } from '../exit-codes.ts';
 import { processId } from '../local/process-names.ts';
+import { backupGraceSeconds, backupService, backupSteps } from './backup-service.ts';
+import { textIn } from './edits.ts';
 import { gatewayCommand, gatewayFiles, gatewayPort } from './gateway.ts';
-import { configFolder, dataFolder, imageFiles, nameInFolder, packageContext } from './image.ts';
+import { configFolder, dataFolder, imageFiles, nameInFolder, packageContext, readyCommand } from './image.ts';
+import { loginSteps } from './login-steps.ts';
 import { keyFilesOf } from './master-keys.ts';
+import { bytesOf, coresOf } from './settings.ts';
 import {
   defaultPort,
   hostOf,
@@ -13,11 +18,12 @@ import {
   portOf,
   relativePath,
   yamlText,
+  type Address,
+  type ContainerTarget,
   type Deployment,
-  type Target,
 } from './target.ts';
 
-export const compose: Target = {
+export const compose: ContainerTarget = {
   dataDirectory: () => dataFolder,
   nodes: (_cluster, count, { processes = 1 }) =>
     Array.from({ length: count * processes }, (_, at) => {
@@ -26,56 +32,144 @@ export const compose: Target = {
     }),
   gatewayHosts: () => ['gateway'],
 
+  added(_deployment, at, isUsed) {
+    let number = at + 1;
+    while (isUsed(`n${number}`)) number++;
+    return [{ id: `n${number}`, url: `ws://n${number}:${defaultPort}` }];
+  },
+
   generate(deployment) {
-    const { file, config, options } = deployment;
-    const { nodes } = file;
+    const { file, config, options, settings } = deployment;
+    const nodes = [...file.nodes, ...(settings.joining ?? [])];
+    const ids = nodes.map(({ id }) => id);
     const stray = nodes.find(({ id, url }) => hostOf(url) !== id);
     if (stray !== undefined)
       throw new InputError(`${file.file}: Compose reaches a node by its ID, but ${stray.id} is at ${stray.url}.`);
-    const hostPort = (at: number): number => (options.port ?? defaultPort) + at;
+    const hostPort = (at: number): number => (settings.port ?? defaultPort) + at;
     const project = {
       name: config.view.cluster.toLowerCase(),
       services: {
         ...Object.fromEntries(nodes.map((node, at) => [node.id, service(deployment, node, hostPort(at))])),
         ...(options.gateway === true && { gateway: gatewayService(deployment) }),
+        ...(settings.backup && { backup: backupContainer(deployment) }),
       },
-      volumes: Object.fromEntries(nodes.map(({ id }) => [id, {}])),
+      volumes: Object.fromEntries([...ids, ...(settings.backup ? ['backup'] : [])].map((id) => [id, {}])),
     };
     const published = nodes.map((_, at) => withScheme(`ws://127.0.0.1:${hostPort(at)}`, config.tls !== undefined));
     const comment = 'Written by dtp init --for compose. Put your own changes into compose.override.yaml.';
     return {
-      files: [{ name: 'compose.yaml', content: yamlText(comment, project) }, ...imageFiles],
-      steps: ['docker compose up --build --wait', `export DTP_NODES=${published.join()}`],
+      files: [
+        { name: 'compose.yaml', content: yamlText(comment, project) },
+        { name: 'update.sh', content: updateScript(ids) },
+        ...imageFiles,
+      ],
+      steps: [
+        'sh update.sh',
+        `export DTP_NODES=${published.join()}`,
+        ...loginSteps(deployment),
+        ...backupSteps(deployment, 'npx dtp'),
+      ],
       warnings: ['Compose runs all nodes on one machine, so the cluster does not survive the loss of that machine.'],
     };
   },
 };
 
-function service(deployment: Deployment, { id, url }: { id: string; url: string }, hostPort: number): object {
-  const port = portOf(url);
+/** `docker compose up` would recreate all outdated nodes at once. */
+const updateScript = (ids: readonly string[]): string => `#!/bin/sh
+# Written by dtp init --for compose. It starts the cluster, or recreates outdated containers one at a time.
+set -eu
+cd "$(dirname "$0")"
+nodes='${ids.join(' ')}'
+
+docker compose build
+# Nodes that are down go first, because the update may be their repair. A new cluster needs them all at once.
+down=
+for node in $nodes; do
+  docker compose ps "$node" | grep -q '(healthy)' || down="$down $node"
+done
+[ -z "$down" ] || docker compose up --wait $down
+for node in $nodes; do
+  docker compose up --wait --no-recreate $nodes
+  docker compose up --wait "$node"
+done
+docker compose up --detach
+`;
+
+function service(deployment: Deployment, node: Address, hostPort: number): object {
+  const [{ id }, port, { memory, cpus }] = [node, portOf(node.url), deployment.settings];
   const tls = deployment.file.tlsOf(id);
   const own = tls ? [tls.authority, tls.certificate, tls.key].map((each) => nameInFolder(deployment, each)) : [];
+  const command = ['node', '--id', id, '--listen', `:${port}`, '--data-directory', dataFolder, '--json'];
   return {
-    ...container(deployment, ['node', '--id', id, '--listen', `:${port}`, '--data-directory', dataFolder, '--json']),
+    ...container(deployment, [...command, ...joinFlags(deployment, node)]),
     ports: [`127.0.0.1:${hostPort}:${port}`],
-    volumes: [
-      `${id}:${dataFolder}`,
-      ...[...new Set([clusterFileName, ...own, ...keyFilesOf(deployment)])].map((name) => bind(name)),
-    ],
-    healthcheck: healthcheck(`http://127.0.0.1:${port}`),
+    ...mounts(
+      deployment,
+      [clusterFileName, ...own, ...keyFilesOf(deployment)].map((name) => [name, name]),
+      id,
+    ),
+    healthcheck: healthcheck(readyCommand([port])),
+    ...(memory !== undefined && { mem_limit: `${bytesOf(memory)}`, memswap_limit: `${bytesOf(memory)}` }),
+    ...(cpus !== undefined && { cpus: coresOf(cpus) }),
   };
 }
 
+function joinFlags({ file, config }: Deployment, node: Address): string[] {
+  if (file.nodes.some(({ id }) => id === node.id)) return [];
+  const urlOf = ({ url }: Address): string => withScheme(url, config.tls !== undefined);
+  const machine = config.view.members[0]?.machine;
+  return [
+    '--url',
+    urlOf(node),
+    '--join',
+    file.nodes.map(urlOf).join(),
+    ...(machine === undefined ? [] : ['--machine', machine]),
+  ];
+}
+
 function gatewayService(deployment: Deployment): object {
+  const probe = `https.get('https://127.0.0.1:${gatewayPort}/readyz', ({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1))`;
   return {
     ...container(deployment, gatewayCommand(deployment)),
     ports: [`127.0.0.1:${gatewayPort}:${gatewayPort}`],
-    volumes: Object.entries(gatewayFiles(deployment)).map(([name, source]) =>
-      bind(nameInFolder(deployment, source), name),
+    ...mounts(
+      deployment,
+      Object.entries(gatewayFiles(deployment)).map(([name, source]) => [name, nameInFolder(deployment, source)]),
     ),
     // For the health check.
     environment: { NODE_EXTRA_CA_CERTS: 'authority.pem' },
-    healthcheck: healthcheck(`https://127.0.0.1:${gatewayPort}`),
+    healthcheck: healthcheck(['node', '-e', probe]),
+  };
+}
+
+function backupContainer(deployment: Deployment): object {
+  const { command, variables, secrets } = backupService(deployment);
+  // Compose takes a variable without a value from the shell or from .env.
+  const ofS3 = ['ACCESS_KEY_ID', 'SECRET_ACCESS_KEY', 'SESSION_TOKEN', 'REGION', 'ENDPOINT_URL'].map(
+    (name) => `AWS_${name}`,
+  );
+  return {
+    ...container(deployment, command.map(escaped)),
+    stop_grace_period: `${backupGraceSeconds}s`,
+    environment: [
+      ...Object.entries(variables).map((each) => escaped(each.join('='))),
+      ...(deployment.settings.backup === true ? [] : ofS3),
+    ],
+    ...mounts(
+      deployment,
+      [clusterFileName, ...secrets].map((name) => [name, name]),
+      'backup',
+    ),
+  };
+}
+
+/** A container keeps the old content of a mounted file that is replaced. The label makes Compose recreate it then. */
+function mounts({ folder }: Deployment, files: readonly [target: string, source: string][], volume?: string): object {
+  const contents = JSON.stringify(files.map(([, source]) => textIn(folder, source)));
+  const binds = Array.from(new Map(files), ([target, source]) => bind(source, target));
+  return {
+    volumes: [...(volume === undefined ? [] : [`${volume}:${dataFolder}`]), ...binds],
+    labels: { 'dtp-cluster.files': `sha256-${createHash('sha256').update(contents).digest('hex').slice(0, 16)}` },
   };
 }
 
@@ -95,16 +189,15 @@ function container(deployment: Deployment, command: readonly string[]): object {
     cap_drop: ['ALL'],
     security_opt: ['no-new-privileges:true'],
     // A core dump would hold keys and values in plain text.
-    ulimits: { nofile: 65_536, core: 0 },
+    ulimits: { core: 0 },
   };
 }
 
-function healthcheck(origin: string): object {
-  const probe = `fetch('${origin}/readyz').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))`;
-  return { test: ['CMD', 'node', '-e', probe], interval: '10s', timeout: '5s', start_period: '30m' };
+function healthcheck(command: readonly string[]): object {
+  return { test: ['CMD', ...command], interval: '10s', timeout: '5s', start_period: '30m' };
 }
 
-const bind = (name: string, target = name): object => ({
+const bind = (name: string, target: string): object => ({
   type: 'bind',
   source: `./${escaped(name)}`,
   target: `${configFolder}/${escaped(target)}`,

@@ -5,23 +5,38 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { configOf } from '../../../node/config.ts';
+import { replaceFile } from '../../../node/runtime/replace-file.ts';
 import { ClusterFile, clusterFileName } from '../../config/cluster-file.ts';
 import { findClusterFile, projectFolder } from '../../config/find.ts';
 import { InputError } from '../exit-codes.ts';
 import { compose } from './compose.ts';
+import { generateContainers } from './containers.ts';
 import { gatewayPort, issueGatewayCertificate, scrapesGateway } from './gateway.ts';
-import { kubernetes } from './kubernetes.ts';
+import { kubernetes } from './kubernetes/kubernetes.ts';
 import { keyWarnings } from './master-keys.ts';
+import { loginSteps } from './login-steps.ts';
 import { createCluster } from './new-cluster.ts';
 import { prometheusFiles, scrapeFile, tokenFile } from './prometheus.ts';
+import { flagOf, settingsIn } from './settings.ts';
 import { systemd } from './systemd.ts';
-import { relativePath, shellWord, type Deployment, type DeployOptions, type GeneratedFile } from './target.ts';
+import {
+  relativePath,
+  shellWord,
+  type Deployment,
+  type DeployOptions,
+  type Generated,
+  type GeneratedFile,
+} from './target.ts';
 
 const targets = { systemd, compose, kubernetes };
 export type TargetName = keyof typeof targets;
 
-/** The options that apply to one target only. */
-const targetOf = { machines: 'systemd', regions: 'systemd', namespace: 'kubernetes', image: 'kubernetes' };
+/** The options that do not apply to all targets. */
+const optionsOf = {
+  systemd: ['machines', 'regions'],
+  kubernetes: ['namespace', 'image', 'storage', 'storageClass', 'backupStorage', 'memoryRequest'],
+  'compose or kubernetes': ['memory', 'cpus', 'backup', 'keepFor', 'scale', 'discardEdits'],
+};
 
 export interface Deployed {
   readonly for: TargetName;
@@ -37,19 +52,29 @@ export interface Deployed {
 }
 
 export async function deploy(name: TargetName, options: DeployOptions): Promise<Deployed> {
-  for (const [option, only] of Object.entries(targetOf)) {
-    if (option in options && only !== name) throw new InputError(`--${option} needs --for ${only}.`, 'usage');
+  for (const [only, names] of Object.entries(optionsOf)) {
+    const stray = only.includes(name) ? undefined : names.find((option) => option in options);
+    if (stray !== undefined) throw new InputError(`${flagOf(stray)} needs --for ${only}.`, 'usage');
   }
   const folder = path.resolve(options.out ?? defaultFolder(name));
+  // Invalid settings must not leave a new cluster behind.
+  const settings = settingsIn(options);
   const { file, isNew } = await configurationFor(name, folder, options);
   const gateway = options.gateway ?? scrapesGateway(path.join(folder, scrapeFile));
-  const deployment = { folder, file, config: configOf(file), options: { ...options, gateway } };
+  const deployment = { folder, file, config: configOf(file), settings, options: { ...options, gateway } };
   const gatewayHosts = gateway ? targets[name].gatewayHosts(deployment) : [];
   if (gateway) await issueGatewayCertificate(deployment, gatewayHosts);
-  const generated = targets[name].generate(deployment);
-  const files = [...generated.files, ...prometheusFiles(deployment, generated, gatewayHosts)];
+  const { files, records, ...generated } =
+    name === 'systemd'
+      ? { ...generate(name, deployment), records: [] }
+      : await generateContainers(targets[name], deployment, (each) => generate(name, each));
   write(folder, files, options);
-  const steps = [`cd ${shellWord(relativePath('', folder))}`, ...generated.steps, ...loginSteps(deployment)];
+  for (const record of records) replaceFile(path.join(folder, record.name), record.content.toString());
+  const steps = [
+    `cd ${shellWord(relativePath('', folder))}`,
+    ...generated.steps,
+    ...(name === 'systemd' ? loginSteps(deployment) : []),
+  ];
   if (gateway)
     steps.push(
       `# The gateway is at https://${gatewayHosts[0]}:${gatewayPort}; its clients need authority.pem as AWS_CA_BUNDLE.`,
@@ -100,6 +125,8 @@ async function configurationFor(
     const advice = 'Omit it to update the files of that cluster, or choose another folder with --out.';
     throw new InputError(`--${given} is for a new cluster, but ${own} exists. ${advice}`, 'refused');
   }
+  if (options.scale !== undefined)
+    throw new InputError(`--scale adds nodes, but ${own} does not exist. For a new cluster, pass --nodes.`, 'usage');
   const found = findClusterFile();
   const project = found && new ClusterFile(found.file);
   if (project !== undefined) configOf(project);
@@ -109,14 +136,10 @@ async function configurationFor(
   return { file: new ClusterFile(own), isNew: true };
 }
 
-function loginSteps({ folder, file, config }: Deployment): string[] {
-  if (config.login !== 'required' || file.tls === undefined) return ['npx dtp status'];
-  const administrator = path.join(path.dirname(file.tls.authority), 'user.administrator.pem');
-  return [
-    `export DTP_TLS_CERTIFICATE=${shellWord(relativePath(folder, administrator))}`,
-    'npx dtp status',
-    `npx dtp user add prometheus > ${tokenFile}`,
-  ];
+function generate(name: TargetName, deployment: Deployment): Generated {
+  const generated = targets[name].generate(deployment);
+  const gatewayHosts = deployment.options.gateway === true ? targets[name].gatewayHosts(deployment) : [];
+  return { ...generated, files: [...generated.files, ...prometheusFiles(deployment, generated, gatewayHosts)] };
 }
 
 /** Writes all files or none. */

@@ -39,3 +39,10 @@ export function nameInFolder({ folder, file }: Deployment, absolute: string): st
   if (!name.startsWith('../') && !path.isAbsolute(name)) return name;
   throw new InputError(`${file.file}: containers need the files of "tls" inside ${folder}, but one is ${absolute}.`);
 }
+
+/** Succeeds if the nodes on all these ports are ready. Starting Node.js for that would take much of a small container's processor. */
+export function readyCommand(ports: readonly number[]): string[] {
+  const ask = (port: number): string =>
+    `exec 3<>/dev/tcp/127.0.0.1/${port} && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && grep -q '^HTTP/1.1 200' <&3`;
+  return ['bash', '-c', ports.map(ask).join(' && ')];
+}

@@ -10,7 +10,7 @@ import { clusterNameFor } from '../local/local-cluster.ts';
 import { checkMemberCount } from '../local/process-names.ts';
 import { createKeyFile } from '../security/keygen.ts';
 import { newKeyFile } from './master-keys.ts';
-import { hostOf, type DeployOptions, type Target } from './target.ts';
+import { hostOf, type Deployment, type DeployOptions, type Target } from './target.ts';
 
 export const certificateDays = 365;
 
@@ -59,4 +59,25 @@ async function createCertificates(directory: string, { cluster, nodes }: Content
     await folder.issue({ cluster, kind: 'node', name: id }, [hostOf(url).replaceAll(/[[\]]/g, '')], certificateDays);
   const administrator = { cluster, kind: 'user', name: 'administrator' } as const;
   if (!existsSync(folder.fileOf(administrator))) await folder.issue(administrator, [], certificateDays);
+}
+
+export async function issueIfMissing(
+  { file, config }: Deployment,
+  kind: 'node' | 'user',
+  name: string,
+  hosts: string[],
+): Promise<void> {
+  const tls = file.tlsOf(name);
+  if (tls === undefined) return;
+  const directory = path.dirname(tls.authority);
+  const wanted = kind === 'node' ? tls.certificate : path.join(directory, `user.${name}.pem`);
+  if (existsSync(wanted)) return;
+  const { CertificateFolder } = await import('../security/certificate-folder.ts');
+  const folder = new CertificateFolder(directory, { configuredAuthority: tls.authority });
+  const subject = { cluster: config.view.cluster, kind, name };
+  if (!existsSync(folder.authorityKeyFile) || folder.fileOf(subject) !== wanted) {
+    const command = ['dtp certs', kind, name, ...hosts.map((host) => `--host ${host}`), '--authority-key <file>'];
+    throw new InputError(`${name} needs ${wanted}, which this command cannot issue. Run: ${command.join(' ')}`);
+  }
+  await folder.issue(subject, hosts, certificateDays);
 }

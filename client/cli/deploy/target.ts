@@ -4,8 +4,9 @@ import path from 'node:path';
 import { stringify } from 'yaml';
 import type { ClusterConfig } from '../../../node/config.ts';
 import type { ClusterFile } from '../../config/cluster-file.ts';
+import type { Settings } from './settings.ts';
 
-export interface DeployOptions {
+export interface DeployOptions extends Settings {
   readonly out?: string;
   readonly cluster?: string;
   readonly nodes?: number;
@@ -16,14 +17,20 @@ export interface DeployOptions {
   readonly port?: number;
   readonly namespace?: string;
   readonly image?: string;
+  /** The number of containers or pods that an existing cluster grows to. */
+  readonly scale?: number;
   readonly force?: boolean;
+  readonly discardEdits?: boolean;
   readonly encrypt?: boolean;
   readonly gateway?: boolean;
 }
 
-export interface NodeEntry {
+export interface Address {
   readonly id: string;
   readonly url: string;
+}
+
+export interface NodeEntry extends Address {
   readonly machine: string;
   readonly zone?: string;
   readonly region?: string;
@@ -35,6 +42,7 @@ export interface Deployment {
   readonly file: ClusterFile;
   readonly config: ClusterConfig;
   readonly options: DeployOptions;
+  readonly settings: Settings;
 }
 
 export interface GeneratedFile {
@@ -64,6 +72,11 @@ export interface Target {
   gatewayHosts(deployment: Deployment): string[];
   /** @throws InputError if the configuration does not fit the target. */
   generate(deployment: Deployment): Generated;
+}
+
+export interface ContainerTarget extends Target {
+  /** The members of the container or pod with this index, which is new. */
+  added(deployment: Deployment, at: number, isUsed: (id: string) => boolean): Address[];
 }
 
 export const defaultPort = 7101;

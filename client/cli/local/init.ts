@@ -6,6 +6,7 @@ import type { Command } from 'commander';
 import { ClusterFile, clusterFileName } from '../../config/cluster-file.ts';
 import { findClusterFile, localDirectoryName, projectFolder } from '../../config/find.ts';
 import type { TargetName } from '../deploy/deploy.ts';
+import { flagOf } from '../deploy/settings.ts';
 import type { DeployOptions } from '../deploy/target.ts';
 import { limits } from '../../wire/limits.ts';
 import { exitCodesHelp, InputError } from '../exit-codes.ts';
@@ -61,6 +62,11 @@ function portNumber(text: string): number {
   throw new InputError(`--port takes a number from 1 to ${65_535 - limits.membersMax}, not "${text}"`, 'usage');
 }
 
+function containerCount(text: string): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= limits.membersMax) return Number(text);
+  throw new InputError(`--scale takes a number from 1 to ${limits.membersMax}, not "${text}"`, 'usage');
+}
+
 function machinesIn(text: string, earlier: readonly string[] = []): string[] {
   const hosts = [
     ...earlier,
@@ -102,10 +108,28 @@ export function registerInit(program: Command, terminal: Terminal): void {
     .option('--port <number>', 'with --for: the first port on each machine (default: 7101)', portNumber)
     .option('--namespace <name>', 'for kubernetes: the namespace (default: default)', namespaceName)
     .option('--image <name>', 'for kubernetes: the image to build and run', imageName)
+    .option('--storage <size>', 'for kubernetes: the size of each node’s volume (default: 20Gi)')
+    .option('--storage-class <name>', 'for kubernetes: the storage class of the volumes')
+    .option('--memory <size>', 'for containers: the memory limit of each, such as 512Mi')
+    .option('--memory-request <size>', 'for kubernetes: the memory that each pod requests (default: --memory)')
+    .option('--cpus <cores>', 'for containers: the processor limit in Compose, or the request in Kubernetes')
+    .option(
+      '--backup [location]',
+      'for containers: also run a continuous backup, to s3://bucket/prefix or else to a volume',
+    )
+    .option('--no-backup', 'for containers: leave out the backup of an earlier run')
+    .option('--backup-storage <size>', 'for kubernetes: the size of the backup’s volume (default: 100Gi)')
+    .option('--keep-for <duration>', 'with --backup: how far back it can restore (default: 7d)')
+    .option(
+      '--scale <count>',
+      'for containers: add nodes to an existing cluster, up to this many containers or pods',
+      containerCount,
+    )
     .option('--encrypt', 'with --for: create a master key, and encrypt the data of the new cluster')
     .option('--gateway', 'with --for: also run dtp gateway, on port 8000 with TLS')
     .option('--no-gateway', 'with --for: leave out the gateway of an earlier run')
     .option('--force', 'with --for: replace generated files that differ; never the configuration or certificates')
+    .option('--discard-edits', 'for containers, with --force: also replace generated files that were edited')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', `${exitCodesHelp('init', { isLocal: true })}\n${examples}`)
     .action(async ({ for: target, json, ...options }: InitOptions) => {
@@ -115,7 +139,7 @@ export function registerInit(program: Command, terminal: Terminal): void {
         return terminal.out(json === true ? JSON.stringify(deployed) : describeDeployed(deployed));
       }
       const stray = Object.keys(options).find((option) => option !== 'nodes');
-      if (stray !== undefined) throw new InputError(`--${stray} needs --for.`, 'usage');
+      if (stray !== undefined) throw new InputError(`${flagOf(stray)} needs --for.`, 'usage');
       const written = await init(options.nodes);
       terminal.out(json === true ? JSON.stringify(written) : describe(written));
     });

@@ -96,7 +96,7 @@ it('the image has the manual, and installs the locked dependencies', async () =>
   expect(dockerfile).toContain('npm ci --omit=dev');
 });
 
-it('a second run follows the configuration, keeps the keys, and replaces edited files only with --force', async () => {
+it('a second run follows the configuration, keeps the keys, and replaces outdated files only with --force', async () => {
   const project = newProject();
   await project.init('compose');
   const key = project.read('deploy/compose/certs/n1.key');
@@ -159,6 +159,6 @@ it('--processes gives each machine several members, also in existing pods', asyn
   expect(replicas).toBe(3);
   expect(command.at(-1)).toMatch(/shop-0\|shop-1\|shop-2\) .* --processes 3/);
   expect(resources.requests).toEqual({ cpu: '3', memory: '3Gi' });
-  expect(readinessProbe.exec.command.at(-1)).toContain(':7103/readyz');
+  expect(readinessProbe.exec.command.at(-1)).toContain('127.0.0.1/7103');
   expect(project.read('deploy/kubernetes/kustomization.yaml')).toContain('certs/shop-2-3.key');
 });

@@ -134,7 +134,8 @@ it('compose: docker-compose accepts the file, and its services become healthy wi
     );
     const moved = (word: string): string =>
       word.replace(/(127\.0\.0\.1)?:7101/, `127.0.0.1:${ports[at]}`).replace(/^\/data$/, project.path(root, 'data'));
-    const isHealthy = () => runTool(service.healthcheck.test.slice(1).map(moved)).code === 0;
+    const isHealthy = () =>
+      runTool(service.healthcheck.test.slice(1).map((word) => word.replace('7101', ports[at]))).code === 0;
     expect(isHealthy()).toBe(false);
     return {
       isHealthy,
@@ -162,11 +163,14 @@ it('kubernetes: the pods of kubectl kustomize form a cluster, and a further pod 
   const onLoopback = (text: string): string =>
     text.replaceAll(/shop-(\d)\.shop\.default\.svc\.cluster\.local:7101/g, (_, n) => `127.0.0.1:${ports[n]}`);
   const startPod = (at: number) => {
-    const built = validResources(runTool(['kubectl', 'kustomize', project.path('deploy/kubernetes')]).output);
+    const documents = runTool(['kubectl', 'kustomize', project.path('deploy/kubernetes')]).output.split('---\n');
+    const built = validResources(documents.filter((each) => !each.includes('\n  name: shop-members')).join('---\n'));
     const { containers, volumes } = built.StatefulSet.spec.template.spec;
-    expect(volumes.map(({ configMap, secret }) => configMap?.name ?? secret.secretName)).toEqual(
-      [built.ConfigMap, built.Secret].map(({ metadata }) => metadata.name),
-    );
+    expect(volumes.map(({ configMap, secret }) => configMap?.name ?? secret.secretName)).toEqual([
+      built.ConfigMap.metadata.name,
+      built.Secret.metadata.name,
+      'shop-members',
+    ]);
     const mount = (name: string) =>
       `pods/${at}${containers[0].volumeMounts.find((each) => each.name === name).mountPath}`;
     project.write(mount('config'), onLoopback(built.ConfigMap.data['cluster.config.json']));

@@ -1,6 +1,6 @@
 /** The generated update.sh, run against a scripted kubectl. */
 import { expect, it } from 'vitest';
-import { updateScript } from '../../../client/cli/deploy/kubernetes-update.ts';
+import { updateScript } from '../../../client/cli/deploy/kubernetes/update-script.ts';
 import { runTool, useProjects } from './folders.ts';
 
 const newProject = useProjects();
@@ -8,6 +8,7 @@ const newProject = useProjects();
 /** Each pod is a file with its revision and readiness. An evicted pod returns updated, but is not ready yet. */
 const kubectl = `#!/bin/sh
 case "$*" in
+  *topology*|*nodeName*) ;;
   *statefulset/shop*) printf '2 3 2 new %s' "$(grep -l True shop-? | wc -l)" ;;
   *exec*) shift 5; "$@" ;;
   *delete*) echo "\${4#pod/} deleted" >> log; echo new/False/ > "\${4#pod/}" ;;
@@ -33,7 +34,7 @@ function update(pods: string[], refusal?: string) {
   project.write('sleep', sleep, 0o755);
   const evacuation = (state: string, at: number) => ({
     kind: 'evacuate',
-    node: `shop-${at}`,
+    node: `shop-${at}v2`,
     state: state.includes('lost') ? 'done' : 'waiting',
   });
   project.write('dtp', `#!/bin/sh\necho '${JSON.stringify({ healing: pods.map(evacuation) })}'; exit 1`, 0o755);

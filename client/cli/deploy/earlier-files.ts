@@ -1,0 +1,81 @@
+/** Reads a folder of 0.4.0 or 0.5.0, which stored neither its settings nor what it had generated. */
+import { createHash } from 'node:crypto';
+import { existsSync, readdirSync } from 'node:fs';
+import path from 'node:path';
+import { linesOf, textIn, type Original } from './edits.ts';
+import { isSetting, type Settings } from './settings.ts';
+import type { GeneratedFile } from './target.ts';
+
+/** The settings that the files show. A value that is no valid setting counts as an edit. */
+export function settingsOfFiles(folder: string): Settings {
+  const lines = ['cluster.yaml', 'compose.yaml'].flatMap((name) => linesOf(name, textIn(folder, name) ?? ''));
+  const find = (pattern: RegExp, usual?: string): string | undefined => {
+    const value = pattern.exec(lines.join('\n'))?.[1];
+    return value === usual ? undefined : value;
+  };
+  const processes = Number(find(/ --processes (\d+)/) ?? 1);
+  const memory = find(/\[node\].resources.limits.memory: (.*)/, `${2 * processes}Gi`);
+  const found = {
+    image: find(/\[node\].image: (?!dtp-cluster:0\.\d\.0$)(.*)/m),
+    port: Number(find(/\.ports\[\]: 127.0.0.1:(\d+):/)),
+    processes: processes > 1 ? processes : undefined,
+    storage: find(/requests.storage: (.*)/),
+    storageClass: find(/storageClassName: (.*)/),
+    cpus: find(/\[node\].resources.requests.cpu: (.*)/, `${processes}`),
+    memory,
+    memoryRequest: find(/\[node\].resources.requests.memory: (.*)/, memory ?? `${processes}Gi`),
+  };
+  return Object.fromEntries(
+    Object.entries(found).filter(([name, value]) => value !== undefined && isSetting(name, value)),
+  );
+}
+
+/** Only its certificate shows a member that was drained. */
+export function idsOfCertificates(folder: string): string[] {
+  const certs = path.join(folder, 'certs');
+  return (existsSync(certs) ? readdirSync(certs) : []).flatMap((name) => /^([^.]*\d)\.pem$/.exec(name)?.[1] ?? []);
+}
+
+/** Lines that only those releases wrote, or that depend on who generated the files and where. */
+const formerLines = [
+  /\.image: dtp-cluster:0\.\d\.0$/,
+  /: \S+\) exec dtp node --id "\$POD" --listen :\d+ \S+ \/data --json( --(processes|url|join|machine) \S+| --no-url-check)* ;;$/,
+  /\.(test|exec\.command)\[\]: (node|-e|fetch\('http.*|Promise\.all\(\["http.*)$/,
+  /\.livenessProbe\.failureThreshold: 6$/,
+  /\.ulimits\.nofile: 65536$/,
+  /\.user: \$\{DTP_CONTAINER_USER:-\d+:\d+\}$/,
+  /\.additional_contexts\.dtp-cluster: /,
+];
+
+/** Lines that those releases lack, or have in another form. */
+const laterLines = [
+  /^ConfigMap\.|\[members\]|\.env\[DTP_|\.initialDelaySeconds:|\.labels\.dtp-cluster\./,
+  /\.(image|user|dtp-cluster|test\[\]|exec\.command\[\]|livenessProbe\.failureThreshold): /,
+  /\[node\]\.command\[\]: /,
+];
+
+/** The digests of their update.sh and prometheus-alerts.yaml, without the lines that depend on the cluster. */
+const formerDigests: readonly string[] = [
+  'c306a933c68819d9',
+  '144dd304b24141bb',
+  '2d629b2e8c6c1cb3',
+  '60043b1f47c749bc',
+];
+
+function digestOf(lines: readonly string[]): string {
+  const constant = lines.filter((line) => !/^name(space)?=|dtp status --json|evacuatedone|absent\(up\{job=/.test(line));
+  return createHash('sha256').update(constant.join('\n')).digest('hex').slice(0, 16);
+}
+
+/** `files` are those that this release generates from `settingsOfFiles`. */
+export function originalOfEarlier(files: readonly GeneratedFile[]): Original {
+  const matches = (patterns: readonly RegExp[], line: string): boolean => patterns.some((each) => each.test(line));
+  return (name, present) => {
+    if (formerDigests.includes(digestOf(present))) return present;
+    const generated = linesOf(name, files.find((each) => each.name === name)?.content.toString() ?? '');
+    return [
+      ...generated.filter((line) => present.includes(line) || !matches(laterLines, line)),
+      ...present.filter((line) => matches(formerLines, line)),
+    ];
+  };
+}

@@ -1,0 +1,134 @@
+/** Later runs of `dtp init --for compose` and `kubernetes`, in this process. */
+import { expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { deploy } from '../../../client/cli/deploy/deploy.ts';
+import { commandOf, fifthRelease, released } from '../../compat/released.ts';
+import { runTool, useProjects } from './folders.ts';
+import { validResources } from './kubernetes-schema.ts';
+
+const newProject = useProjects();
+
+/** `first` has the options of the first run, or its flags if that is made by 0.5.0. */
+async function generated(target: string, first: object | string = {}) {
+  const project = newProject();
+  const again = (options = {}) => deploy(target, { out: project.folder, force: true, ...options });
+  if (typeof first === 'string') {
+    const words = `init --for ${target} --cluster shop --out . ${first}`.split(' ');
+    expect(runTool(['node', commandOf(await released(fifthRelease)), ...words], { cwd: project.folder }).code).toBe(0);
+  } else await again({ cluster: 'shop', ...first });
+  const edit = (name: string, from: string | RegExp, to: string) =>
+    project.write(name, project.read(name).replace(from, to));
+  return { again, edit, read: project.read, resources: () => validResources(project.read('cluster.yaml')) };
+}
+
+it('settings and additions to kustomization.yaml survive', async () => {
+  const settings = {
+    storage: '1Ti',
+    storageClass: 'fast',
+    memory: '512Mi',
+    cpus: '0.5',
+    image: 'dtp:1',
+    backup: 's3://a/b',
+  };
+  const { again, edit, read, resources } = await generated('kubernetes', settings);
+  edit('kustomization.yaml', 'resources:', 'patches: [{ path: mine.yaml }]\nresources:\n  - policy.yaml');
+  await again();
+  await again({ force: false });
+  expect(resources().StatefulSet.spec).toMatchObject({
+    volumeClaimTemplates: [{ spec: { storageClassName: 'fast', resources: { requests: { storage: '1Ti' } } } }],
+    template: { spec: { containers: [{ image: 'dtp:1', resources: { requests: { cpu: '0.5', memory: '512Mi' } } }] } },
+  });
+  expect(validResources(read('backup.yaml')).StatefulSet.spec.template.spec.containers[0].command).toContain(
+    's3://a/b',
+  );
+  await again({ backup: false });
+  expect(parse(read('kustomization.yaml'))).toMatchObject({
+    patches: [{ path: 'mine.yaml' }],
+    resources: ['cluster.yaml', 'policy.yaml'],
+  });
+});
+
+it.each([{}, '--processes 2 --namespace other --gateway'])(
+  'edits are refused with the difference, after %j',
+  async (first) => {
+    const { again, edit, read } = await generated('kubernetes', first);
+    const edits = [
+      ['cluster.yaml', 'minReadySeconds: 5', 'minReadySeconds: 20', '+ StatefulSet.spec.minReadySeconds: 20'],
+      ['cluster.yaml', /.*enableServiceLinks.*\n/, '', '- StatefulSet.spec.template.spec.enableServiceLinks'],
+      ['cluster.yaml', '--json', '--json --weight 2', '--weight 2'],
+      ['cluster.yaml', /$/, '# Ask Ann first.\n', '+ # Ask Ann first.'],
+      ['Dockerfile', 'node:22', 'node:24', '+ FROM node:24'],
+      ['update.sh', 'sleep 2', 'sleep 9', 'sleep 9'],
+      ['prometheus-alerts.yaml', /for: \w+/, 'for: 77m', 'for: 77m'],
+    ];
+    for (const [name, from, to, shown] of edits) {
+      edit(name, from, to);
+      await expect(again()).rejects.toThrow(shown);
+      expect(read(name)).toContain(to);
+    }
+    await again({ discardEdits: true });
+    expect(read('Dockerfile')).toContain('node:22');
+  },
+);
+
+it('the files of 0.5.0 keep their volume, resources, image and port', async () => {
+  const { again, edit, resources } = await generated(
+    'kubernetes',
+    '--image dtp:1 --processes 2 --namespace x --gateway --encrypt',
+  );
+  edit('cluster.yaml', 'storage: 20Gi', 'storage: 100Gi\n        storageClassName: fast');
+  edit('cluster.yaml', 'memory: 4Gi', 'memory: 9Gi');
+  edit('cluster.yaml', /\n/g, '\r\n');
+  const kept = ({ volumeClaimTemplates, template } = resources().StatefulSet.spec) => [
+    volumeClaimTemplates,
+    template.spec.containers[0].resources,
+  ];
+  const before = kept();
+  expect((await again()).warnings.join()).toContain('The image is still dtp:1');
+  await again({ image: 'dtp:2' });
+  expect(kept()).toEqual(before);
+
+  const compose = await generated('compose', '--port 8101 --gateway');
+  await compose.again();
+  expect(compose.read('compose.yaml')).toContain('127.0.0.1:8103:7101');
+});
+
+it('a changed file changes the services that mount it', async () => {
+  const { again, edit, read } = await generated('compose', { backup: true });
+  const changedBy = async (name: string) => {
+    const services = () => Object.entries(parse(read('compose.yaml')).services);
+    const before = JSON.stringify(services());
+    edit(name, /$/, '\n');
+    await again();
+    return services().flatMap((each) => (before.includes(JSON.stringify(each)) ? [] : each[0]));
+  };
+  expect(await changedBy('cluster.config.json')).toEqual(['n1', 'n2', 'n3', 'backup']);
+  expect(await changedBy('certs/n2.pem')).toEqual(['n2']);
+});
+
+it('a pod that returns has a new member, and no other pod is replaced for it', async () => {
+  const { again, read, resources } = await generated('kubernetes', { processes: 2 });
+  const { template } = resources().StatefulSet.spec;
+  for (const id of ['shop-3', 'shop-3v2', 'shop-3v3']) {
+    await again({ scale: 4 });
+    await again();
+    expect(resources()).toMatchObject({
+      ConfigMap: { data: { 'shop-3': id } },
+      StatefulSet: { spec: { replicas: 4, template } },
+    });
+    expect(read('kustomization.yaml')).toContain(`certs/${id}-2.key`);
+    expect((await again({ scale: 3 })).warnings.join()).toContain(`do not run ${id}.`);
+  }
+  await expect(again({ scale: 2 })).rejects.toThrow('dtp drain');
+});
+
+it.each([
+  [{ memory: '256Mi' }, 'needs at least 384 MiB'],
+  [{ memory: '512m' }, '--memory must be a size such as 512Mi'],
+  [{ storage: '20' }, '--storage must be a size'],
+  [{ cpus: '0' }, '--cpus must be a number of cores'],
+  [{ backup: './backups' }, '--backup must be s3://'],
+  [{ scale: 4 }, 'pass --nodes'],
+])('%j is refused', async (options, reason) => {
+  await expect(generated('kubernetes', options)).rejects.toThrow(reason);
+});
