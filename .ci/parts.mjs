@@ -32,6 +32,11 @@ const table = [
   },
   { name: 'releases', pattern: /test[/]compat[/]/, what: 'the programs, nodes and data of all earlier releases' },
   {
+    name: 'containers',
+    pattern: /deploy[/]containers/,
+    what: 'the generated files on real Docker and Kubernetes; needs root',
+  },
+  {
     name: 'processes',
     pattern: /test[/]cluster[/]/,
     what: 'real nodes under load with kills, network partitions, full disks and restores',
