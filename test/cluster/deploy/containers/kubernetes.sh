@@ -9,7 +9,7 @@ share_machine() {
   echo "patches: [{ target: { kind: StatefulSet }, patch: '[{ \"op\": \"remove\", \"path\": \"/spec/template/spec/affinity\" }]' }]" >>kustomization.yaml
 }
 
-step_start() { . /recipe/start-kubernetes.sh; }
+step_start() { . $recipe/start-kubernetes.sh; }
 
 step_install() {
   commands=$(printed --cluster shop --namespace shop --image dtp:new --cpus 0.2 --processes 2 --backup)
