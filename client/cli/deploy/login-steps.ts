@@ -1,5 +1,6 @@
 /** The first commands of an administrator who can reach the nodes directly. */
 import path from 'node:path';
+import { textIn } from './edits.ts';
 import { tokenFile } from './prometheus.ts';
 import { relativePath, shellWord, type Deployment } from './target.ts';
 
@@ -9,6 +10,10 @@ export function loginSteps({ folder, file, config }: Deployment): string[] {
   return [
     `export DTP_TLS_CERTIFICATE=${shellWord(relativePath(folder, administrator))}`,
     'npx dtp status',
-    `npx dtp user add prometheus > ${tokenFile}`,
+    ...tokenSteps(folder, 'npx dtp'),
   ];
 }
+
+/** Repeating the command would empty the file. */
+export const tokenSteps = (folder: string, dtp: string): string[] =>
+  textIn(folder, tokenFile) ? [] : [`${dtp} user add prometheus > ${tokenFile}`];

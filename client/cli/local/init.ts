@@ -6,7 +6,6 @@ import type { Command } from 'commander';
 import { ClusterFile, clusterFileName } from '../../config/cluster-file.ts';
 import { findClusterFile, localDirectoryName, projectFolder } from '../../config/find.ts';
 import type { TargetName } from '../deploy/deploy.ts';
-import { flagOf } from '../deploy/settings.ts';
 import type { DeployOptions } from '../deploy/target.ts';
 import { limits } from '../../wire/limits.ts';
 import { exitCodesHelp, InputError } from '../exit-codes.ts';
@@ -139,7 +138,10 @@ export function registerInit(program: Command, terminal: Terminal): void {
         return terminal.out(json === true ? JSON.stringify(deployed) : describeDeployed(deployed));
       }
       const stray = Object.keys(options).find((option) => option !== 'nodes');
-      if (stray !== undefined) throw new InputError(`${flagOf(stray)} needs --for.`, 'usage');
+      if (stray !== undefined) {
+        const { flagOf } = await import('../deploy/settings.ts');
+        throw new InputError(`${flagOf(stray)} needs --for.`, 'usage');
+      }
       const written = await init(options.nodes);
       terminal.out(json === true ? JSON.stringify(written) : describe(written));
     });

@@ -7,7 +7,7 @@ import { backupService, backupSteps } from '../backup-service.ts';
 import { documentsOf, textIn } from '../edits.ts';
 import { gatewayFiles } from '../gateway.ts';
 import { dataFolder, imageFiles, nameInFolder, packageContext } from '../image.ts';
-import { tokenFile } from '../prometheus.ts';
+import { tokenSteps } from '../login-steps.ts';
 import {
   defaultPort,
   packageFolder,
@@ -150,7 +150,7 @@ function stepsOf(deployment: Deployment, { name, namespace }: Naming, image: str
     'kubectl apply -k .',
     'sh update.sh',
     `kubectl --namespace ${namespace} exec ${name}-0 -- dtp status`,
-    ...(config.login === 'required' ? [`sh admin.sh user add prometheus > ${tokenFile}`] : []),
+    ...(config.login === 'required' ? tokenSteps(folder, 'sh admin.sh') : []),
     ...backupSteps(deployment, 'sh admin.sh'),
   ];
 }

@@ -25,6 +25,7 @@ step_small_containers() {
   done
   status --json | node -e 'assert(JSON.parse(fs.readFileSync(0)).nodes.every(({ epoch }) => epoch === 1))'
   says 'memory limit is 200 MiB' docker run --rm --memory 200m --user 0 --volume "$PWD:/etc/dtp:ro" shop-n1 node --id n1 --listen :7101
+  echo 1024 >/sys/fs/cgroup/cpu/docker/cpu.shares
 }
 
 step_remove() {

@@ -30,7 +30,7 @@ beforeAll(async () => {
 }, 1_800_000);
 afterAll(() => isUp && lab('down'));
 
-// The heavy load comes first, while Kubernetes has no planned step for it to starve.
+// The heavy load and the image builds come first, because they would starve the nodes in a planned step.
 it.concurrent.each([
   ['compose', 'install small_containers remove'],
   ['kubernetes', 'start install stuck_member remove'],
