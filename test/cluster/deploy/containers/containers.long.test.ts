@@ -32,15 +32,15 @@ afterAll(() => isUp && lab('down'));
 
 // The heavy load and the image builds come first, because they would starve the nodes in a planned step.
 it.concurrent.each([
-  ['compose', 'install small_containers remove'],
-  ['kubernetes', 'start install stuck_member remove'],
+  ['compose', 'install small_containers'],
+  ['kubernetes', 'start install stuck_member'],
 ])('a new deployment on %s: %s', async (target, steps) => {
   await expect(run(target, steps)).resolves.toBeUndefined();
 });
 
 it('0.5.0 starts in both deployments', async () => {
   await expect(
-    Promise.all(['compose', 'kubernetes'].map((target) => run(target, 'install_earlier'))),
+    Promise.all(['compose', 'kubernetes'].map((target) => run(target, 'remove install_earlier'))),
   ).resolves.toHaveLength(2);
 });
 
