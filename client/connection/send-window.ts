@@ -9,6 +9,7 @@
  * Each kind of request also has a lane, which bounds the memory that unanswered requests and their responses take.
  */
 import type { Environment } from '../wire/environment.ts';
+import { knobs } from '../wire/knobs.ts';
 import { DeadlineQueue, type Queued } from '../wire/transport/deadline-queue.ts';
 import { isMuchSlower } from '../wire/transport/delay-estimate.ts';
 import { DelayWindow, windowBounds, type Slot } from '../wire/transport/delay-window.ts';
@@ -104,27 +105,13 @@ export interface SendWindowOptions {
   readonly timers: Pick<CallTimers, 'later'>;
 }
 
-/** The acceptable queueing delay is this share of the calls' time, within bounds. */
-const queueing = { share: 0.1, msMin: 50, msMax: 200 } as const;
-/** The time between two extra heartbeats while the node has a queue. */
-const pollMs = 20;
-/** A node that answers such a heartbeat late gets only this many further requests that it holds open. */
-const heldOpenPerLatePoll = 4;
-/** A node needs this long to refuse a request at its deadline. */
-const refusalMs = 100;
-/** With less time than this, an overloaded node may neither decide nor refuse a commit before the deadline. */
-const commitMsMin = refusalMs + 2 * queueing.msMax;
-/**
- * A node that is silent for this long, beyond its distance, does not read. The window shrinks only with its answers, and until
- * then many clients together could send more than it can read within a failure timeout. Only a light client goes on.
- */
-const silence = { ms: 30, requestsMax: 8 } as const;
+const { sending } = knobs;
 
 export class SendWindow {
   readonly #options: SendWindowOptions;
   /** The lane that was served longest ago is the first. */
   readonly #lanes: Lane[];
-  readonly #window = new DelayWindow(queueing.msMax);
+  readonly #window = new DelayWindow(sending.queueMsMax);
   #usualRoundTripMs = Number.POSITIVE_INFINITY;
   /** The part of the window that commits occupy. */
   #commitCost = 0;
@@ -161,8 +148,8 @@ export class SendWindow {
       const siblings = call.pacing ?? [];
       siblings.push(request);
       call.pacing = siblings;
-      const shareMs = queueing.share * (call.deadlineAtMs - request.queuedAtMs);
-      this.#window.queueMs = Math.min(queueing.msMax, Math.max(queueing.msMin, shareMs));
+      const shareMs = sending.queueShare * (call.deadlineAtMs - request.queuedAtMs);
+      this.#window.queueMs = Math.min(sending.queueMsMax, Math.max(sending.queueMsMin, shareMs));
     }
     if (isFirst) this.#serve();
   }
@@ -184,19 +171,22 @@ export class SendWindow {
   /** The commit of a transaction whose reads have used up its time by waiting. A short timeout alone does not count. */
   #isTooLate({ lane, call }: Paced): boolean {
     if (!lane.isOfCommits || call?.heldBackMs === undefined) return false;
+    // With less time, an overloaded node may neither decide nor refuse a commit before the deadline.
+    const commitMsMin = sending.refusalMs + 2 * sending.queueMsMax;
     return call.deadlineAtMs - this.#nowMs < Math.min(commitMsMin, call.heldBackMs);
   }
 
+  /** The window shrinks only with answers. Until then, many clients could send more than a node reads within a failure timeout. */
   get #isNodeSilent(): boolean {
-    if (this.#coveredCount < silence.requestsMax) return false;
-    const limitMs = silence.ms + this.#window.distanceMs;
+    if (this.#coveredCount < sending.lightRequestsMax || this.#window.isLoadUsual) return false;
+    const limitMs = sending.silenceMs + this.#window.distanceMs;
     return this.#nowMs - this.#answeredAtMs > limitMs && this.#options.session.unansweredMs > limitMs;
   }
 
   #readClock(): void {
     const { clock, session } = this.#options;
     this.#nowMs = clock.monotonicMs();
-    if (this.#nowMs - this.#advancedAtMs < pollMs) return;
+    if (this.#nowMs - this.#advancedAtMs < sending.pollMs) return;
     this.#advancedAtMs = this.#nowMs;
     const [lowMs, highMs] = session.distance;
     // The first heartbeat of a session is answered just before the estimate includes it.
@@ -265,7 +255,10 @@ export class SendWindow {
     if (isNodeSilent) this.#window.narrowToLoad();
     this.#isFull = false;
     for (const lane of this.#lanes) {
-      const request = lane.queue.next(this.#nowMs, refusalMs + 2 * Math.max(lane.responseMs, this.#window.targetMs));
+      const request = lane.queue.next(
+        this.#nowMs,
+        sending.refusalMs + 2 * Math.max(lane.responseMs, this.#window.targetMs),
+      );
       if (request === undefined || !lane.hasRoomFor(request)) continue;
       if (request.call === undefined) return request;
       const isStarted = request.call.pacing === 'started';
@@ -291,14 +284,14 @@ export class SendWindow {
     this.#isPolling = true;
     session.whenHeard(() => {
       this.#readClock();
-      const isPrompt = session.lastRoundTripMs - this.#window.distanceMs < queueing.msMin;
+      const isPrompt = session.lastRoundTripMs - this.#window.distanceMs < sending.queueMsMin;
       for (const lane of this.#lanes)
-        if (lane.isHeldOpen) lane.inFlight = isPrompt ? 0 : Math.max(0, lane.inFlight - heldOpenPerLatePoll);
+        if (lane.isHeldOpen) lane.inFlight = isPrompt ? 0 : Math.max(0, lane.inFlight - sending.heldOpenPerLatePoll);
       const unanswered = earlier.filter(({ slot }) => slot !== null);
       for (let i = 0; i < unanswered.length - session.queuedAtPeer; i++) this.#uncover(unanswered[i] as Paced);
       if (session.queuedAtPeer === 0 && earlier.length > 0) return resume();
       this.#serve();
-      timers.later(pollMs, resume);
+      timers.later(sending.pollMs, resume);
     });
   }
 }

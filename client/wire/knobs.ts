@@ -161,6 +161,100 @@ export const knobTable = {
     /** Conflicts that are further apart cost less than the move. */
     meetingsWindowMs: [1_000, 500, 2_000],
   },
+  demand: {
+    /** The time constant of the usual rate. A flood fills a window long before it has become usual. */
+    memoryMs: [1_000, 500, 2_000],
+    /** Random arrivals rarely exceed this multiple of their rate for long. */
+    factor: [2, 1.5, 3],
+    /** Callers that were answered together return together, with the work of so much time. */
+    burstMs: [100, 50, 250],
+    /** At a low rate, so many more requests can arrive together by chance. */
+    burstRequests: [4, 2, 8],
+    /** Usual work passes a full window only if it would meet its deadline at this share of its rate. */
+    worstShare: [0.25, 0.1, 0.5],
+  },
+  window: {
+    /** A new window holds what even a narrow link carries within a second. */
+    firstBytes: [24_576, 16_384, 32_768],
+    /** The most that a window takes at once after a pause, because the capacity may have fallen meanwhile. */
+    idleBytesMax: [65_536, 32_768, 98_304],
+    /** Such a request may fill the last gap of a window. Adding it in each round trip evens out competing windows. */
+    smallCost: [2_048, 1_024, 4_096],
+    /** Faster growth would overshoot the capacity by seconds of work. */
+    gainMax: [4, 2, 6],
+    /** A full window drains this rarely, because each drain leaves the bottleneck idle. */
+    periodMs: [4_000, 2_000, 8_000],
+    /** With group commit, a request waits for so many earlier flushes although capacity is left. */
+    earlierFlushes: [2, 1, 3],
+    /** A commit can take two rounds, and each can wait for an earlier flush. */
+    latencyFactor: [4, 3, 5],
+    /** A drain costs a whole commit, so a longer latency makes the period longer in proportion. */
+    latencyMsPerPeriod: [150, 100, 300],
+    /** A delay that may be a queue raises the target by at most this much. */
+    extraMsMax: [200, 100, 300],
+    /** A delay that remains at the smallest window has another cause, such as a checkpoint, which lasts about this long. */
+    slackDecayMs: [2_000, 1_000, 4_000],
+  },
+  wideStart: {
+    /** The bytes that an ordinary link carries in a millisecond. */
+    perDistanceMs: [8_000, 2_000, 12_000],
+    /** The same for an ordinary disk. */
+    perFlushMs: [2_000, 1_000, 4_000],
+    /** Growth reaches the largest window from here in two rounds. */
+    bytesMax: [1_048_576, 262_144, 2_097_152],
+    /** Shorter latencies allow enough rounds without a wide start. */
+    latencyMsMin: [20, 10, 40],
+    /** A wide start is a guess. Even at this rate, it must complete before the deadline. */
+    worstBytesPerMs: [50, 25, 75],
+    /** A start that was too wide falls to this share of what has completed in time, so that its queue drains. */
+    provenShare: [0.8, 0.5, 0.9],
+    /** There is no wide start for so long after congestion, because overload comes in waves. */
+    restMs: [60_000, 10_000, 60_000],
+  },
+  admission: {
+    /** A tenth of the time after which replicas start a recovery. */
+    queueMs: [100, 50, 150],
+    /** Room beside the window for about sixteen keys, so that light clients need not queue. */
+    reserveCost: [4_096, 2_048, 8_192],
+    /** A commit needs several iterations of the event loop, so one iteration may take only this fraction of the target. */
+    iterationsPerTarget: [4, 2, 6],
+    /** A read this late probably waits for a lock on another replica, which this node does not see. */
+    readStuckAfterMs: [500, 250, 1_000],
+    /** A write this late probably waits for a lost node. */
+    writeStuckAfterMs: [5_000, 3_000, 8_000],
+    /** A shorter queue is a burst. The state also outlasts the queue by twice this long, so that it does not flap. */
+    overloadedAfterMs: [1_000, 500, 2_000],
+    /** Traffic is summed over several heartbeats. */
+    quietMs: [1_000, 500, 2_000],
+    /** So little traffic causes no queue, so a long round trip means that the links have become longer. */
+    quietBytesMax: [4_096, 2_048, 8_192],
+  },
+  intake: {
+    /** The intake from older clients halves with each tick that is later than this, which is most of the target. */
+    lagMsMax: [75, 50, 150],
+    /** Such clients must still make progress. */
+    shareMin: [0.03125, 0.02, 0.1],
+    /** Per punctual tick. Slow growth keeps late ticks rare. */
+    growth: [1.05, 1.02, 1.2],
+  },
+  sending: {
+    /** A call may queue for this share of its time, because a transaction makes several requests. */
+    queueShare: [0.1, 0.05, 0.2],
+    /** Shorter delays are noise. */
+    queueMsMin: [50, 25, 75],
+    /** Heartbeats share the queue, and must arrive well within a failure timeout. */
+    queueMsMax: [200, 150, 250],
+    /** While the node has a queue, extra heartbeats ask for its length several times per target delay. */
+    pollMs: [20, 10, 40],
+    /** A node that answers such a heartbeat late gets only this many further requests that it holds open. */
+    heldOpenPerLatePoll: [4, 2, 8],
+    /** A node needs this long to refuse a request at its deadline. */
+    refusalMs: [100, 75, 150],
+    /** A node that is silent for this long, beyond its distance, does not read. */
+    silenceMs: [30, 20, 60],
+    /** So few requests cannot flood a silent node. */
+    lightRequestsMax: [8, 4, 16],
+  },
   retries: {
     /** A change of view or coordinator takes this many, which must not wait behind calls that keep failing. */
     free: [2, 2, 4],

@@ -3,6 +3,7 @@
  * gate each, because quick reads would hide the delay of a saturated disk. Heartbeats, status requests, the queries for
  * lost outcomes and the node's own commits pass no gate.
  */
+import { knobs } from '../../client/wire/knobs.ts';
 import { addNames } from '../../client/wire/messages/fields.ts';
 import { Tag, type Failed } from '../../client/wire/messages/messages.ts';
 import type { TunedValue } from '../../client/wire/messages/tuning.ts';
@@ -32,12 +33,7 @@ export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly isSaturated: () => boolean;
 }
 
-/** A shorter queue is a burst. The state also outlasts the queue by twice this long, so that it does not flap. */
-const overloadedAfterMs = 1_000;
-/** The intake halves with each tick that is later than this, and grows again with each that is not. */
-const intake = { lagMsMax: 75, shareMin: 1 / 32, growth: 1.05 } as const;
-/** So little traffic causes no queue, so a long round trip means that the links have become longer. */
-const quiet = { periodMs: 1_000, bytesMax: 4_096 } as const;
+const { admission: tuning, intake } = knobs;
 
 export class Admission {
   readonly reads: Gate;
@@ -59,10 +55,9 @@ export class Admission {
   constructor(options: AdmissionOptions) {
     this.#options = options;
     this.#tickedAtMs = options.nowMs();
-    // A read can wait for a lock on another replica, which this node does not see.
-    this.reads = new Gate({ ...options, stuckAfterMs: 500 });
-    this.writes = new Gate({ ...options, stuckAfterMs: 5_000 });
-    this.slowWrites = new Gate({ ...options, stuckAfterMs: 5_000 });
+    this.reads = new Gate({ ...options, stuckAfterMs: tuning.readStuckAfterMs });
+    this.writes = new Gate({ ...options, stuckAfterMs: tuning.writeStuckAfterMs });
+    this.slowWrites = new Gate({ ...options, stuckAfterMs: tuning.writeStuckAfterMs });
     this.gates = [this.reads, this.writes, this.slowWrites];
   }
 
@@ -136,10 +131,10 @@ export class Admission {
     this.reads.window.steadyMs = presentMs;
     window.steadyMs = Math.max(lowMs, this.#options.majorityFlushMs()) + presentMs;
     if (this.slowWrites.isInUse) this.slowWrites.window.flushMs = Math.max(lowMs, this.#options.peerFlushMs());
-    if (nowMs() - this.#traffic.atMs < quiet.periodMs) return;
+    if (nowMs() - this.#traffic.atMs < tuning.quietMs) return;
     const bytes = trafficBytes();
     const isCongested = this.reads.window.isCongested || window.isCongested;
-    if (!isCongested && Math.abs(bytes - this.#traffic.bytes) <= quiet.bytesMax)
+    if (!isCongested && Math.abs(bytes - this.#traffic.bytes) <= tuning.quietBytesMax)
       [this.#quietRoundTripMs, this.#quietFlushMs] = [presentMs, highMs];
     this.#traffic = { atMs: nowMs(), bytes };
   }
@@ -156,12 +151,12 @@ export class Admission {
     const isLate = nowMs() - this.#tickedAtMs > this.#options.tickIntervalMs + intake.lagMsMax;
     this.#intakeShare = Math.min(1, Math.max(intake.shareMin, this.#intakeShare * (isLate ? 0.5 : intake.growth)));
     // One stall of the process is no overload.
-    const elapsedMs = Math.min(overloadedAfterMs / 4, nowMs() - this.#tickedAtMs);
+    const elapsedMs = Math.min(tuning.overloadedAfterMs / 4, nowMs() - this.#tickedAtMs);
     this.#tickedAtMs = nowMs();
     const hasSurplus = this.waitingCount > 0 || this.#holdsUpClients;
     const pressureMs = this.#pressureMs + (hasSurplus ? elapsedMs : -elapsedMs / 2);
-    this.#pressureMs = Math.min(overloadedAfterMs, Math.max(0, pressureMs));
-    if (this.#pressureMs === overloadedAfterMs) this.#overloadedSinceMs ??= nowMs() - overloadedAfterMs;
+    this.#pressureMs = Math.min(tuning.overloadedAfterMs, Math.max(0, pressureMs));
+    if (this.#pressureMs === tuning.overloadedAfterMs) this.#overloadedSinceMs ??= nowMs() - tuning.overloadedAfterMs;
     if (this.#pressureMs === 0) this.#overloadedSinceMs = null;
   }
 }

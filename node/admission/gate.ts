@@ -1,5 +1,6 @@
 /** Admits one kind of work: as much as its window allows, and the rest in a fair order while it can meet its deadline. */
-import { costPerKey, DelayWindow, type Slot } from '../../client/wire/transport/delay-window.ts';
+import { knobs } from '../../client/wire/knobs.ts';
+import { DelayWindow, type Slot } from '../../client/wire/transport/delay-window.ts';
 import { invariant } from '../invariant.ts';
 import type { Account } from './account.ts';
 import { FairQueue, type Share } from './fair-queue.ts';
@@ -76,23 +77,17 @@ export interface GateOptions {
   readonly stuckAfterMs: number;
 }
 
-/** A tenth of the time after which replicas start a recovery. */
-const queueMs = 100;
-/** Room beside the window, for light clients. */
-const reserveCost = 16 * costPerKey;
-/** A commit needs several iterations of the event loop, so one iteration may take only this fraction of the target. */
-const iterationsPerTarget = 4;
 /** Beyond `total`, only clients that have less than `perClient` waiting may add more. */
 const waitingBytesMax = { total: 128 * 2 ** 20, perClient: 64 * 1_024 } as const;
 const bytesPerTicket = 1_024;
 
 /** All work of its client would fit the reserve. While commits are slow, even a light client has several in flight. */
 function isLight({ account, cost }: Work): boolean {
-  return account.waiting === 0 && (account.running + 1) * cost <= reserveCost;
+  return account.waiting === 0 && (account.running + 1) * cost <= knobs.admission.reserveCost;
 }
 
 export class Gate {
-  readonly window = new DelayWindow(queueMs);
+  readonly window = new DelayWindow(knobs.admission.queueMs);
   readonly counters = { delayed: 0, refused: 0 };
   readonly #options: GateOptions;
   readonly #queue = new FairQueue<Ticket>((ticket) => (ticket.state = 'hopeless'));
@@ -104,7 +99,7 @@ export class Gate {
   /** The delay of the slower ones of recent requests. */
   #slowMs = 0;
   #waitingBytes = 0;
-  #reserveLeft = reserveCost;
+  #reserveLeft = knobs.admission.reserveCost;
   #isServingDue = false;
 
   constructor(options: GateOptions) {
@@ -240,7 +235,7 @@ export class Gate {
   #serve(): void {
     const nowMs = this.#options.nowMs();
     for (const ticket of this.#finishedLocally)
-      this.#end(ticket, iterationsPerTarget * (nowMs - ticket.startedAtMs), true);
+      this.#end(ticket, knobs.admission.iterationsPerTarget * (nowMs - ticket.startedAtMs), true);
     this.#finishedLocally = [];
     this.#isServingDue = false;
     this.#queue.serve(nowMs, 3 * this.window.delayMs, (ticket) => {

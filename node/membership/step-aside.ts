@@ -126,7 +126,12 @@ export class StepAside {
   get #mayBeWeakest(): boolean {
     const { strain, busyLagMs } = this.#options.peers.distances;
     if (strain.busyPercent > knobs.stepAside.busyLead + knobs.stepAside.ratio * this.#busyPercentOfOthers) return true;
-    const queueing = this.#others.filter((peer) => isMuchSlower(peer.session?.roundTripMs ?? 0, peer.usualRoundTripMs));
+    const queueing = [...this.#options.peers.records].filter(([id, { session, usualRoundTripMs }]) => {
+      if (session === null) return false;
+      // If the peer's quickest link is as slow, the whole network is.
+      const quickestMs = Math.min(...[...session.delays].map(([node, [, ms]]) => (node === id ? Infinity : ms)));
+      return isMuchSlower(session.roundTripMs, Math.max(usualRoundTripMs, Number.isFinite(quickestMs) ? quickestMs : 0));
+    });
     // To a busy process, all links look slow.
     return busyLagMs === 0 && queueing.length >= 2;
   }

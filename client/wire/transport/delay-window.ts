@@ -8,12 +8,16 @@
  *
  * The target includes the delay without load, because distance and slow flushes are not overload. A standing queue would
  * hide that delay. So a full window periodically drains and times one request alone, as BBR does. The periods follow the
- * wall clock, so that windows which share a bottleneck drain together. If even the smallest window misses the target,
- * narrowing has not helped, and the present flushes and round trips count as latency until they get shorter.
+ * wall clock, so that windows which share a bottleneck drain together.
+ *
+ * A longer delay counts as latency in two cases: it has jumped while work arrives at its usual rate, or even the smallest
+ * window has not shortened it. It stops counting as soon as a request is quicker.
  *
  * Growth takes round trips, which a burst cannot afford on long links or slow disks. So until a window meets congestion, it
  * starts at what an ordinary link carries during the known latency, and grows faster.
  */
+import { knobs } from '../knobs.ts';
+import { Demand } from './demand.ts';
 
 /** Work is measured in bytes. Each key counts this much more, for the processor time that it takes. */
 export const costPerKey = 256;
@@ -22,23 +26,7 @@ export const windowBounds = {
   /** An eighth of the send backlog at which a session is closed. */
   max: 8 * 1_024 * 1_024,
 } as const;
-const firstLimit = 3 * windowBounds.min;
-/** The most that a window takes at once after a pause, if the latency is short. */
-const idleLimitMax = 64 * 1_024;
-/** A request up to this cost may fill the last gap of a window. Adding it in each round trip evens out competing windows. */
-const smallCost = 2 * 1_024;
-const gainMax = 4;
-/** The bytes of a wide start, per millisecond of latency. Shorter latencies allow enough rounds without it. */
-const wideStart = { perDistanceMs: 8_000, perFlushMs: 2_000, bytesMax: 1_024 * 1_024, latencyMsMin: 20 } as const;
-/** A wide start is a guess. Even at this rate, it must complete before the deadline. */
-const worstBytesPerMs = 50;
-const provenShare = 0.8;
-const congestionMemoryMs = 60_000;
-const periodMs = 4_000;
-/** With group commit, a request waits for up to two earlier flushes although capacity is left. */
-const batching = { factor: 2, msMax: 200 } as const;
-/** A delay that remains at the smallest window has another cause, such as a checkpoint. It raises the target for a while. */
-const slack = { msMax: 200, decayMs: 2_000 } as const;
+const { window: tuning, wideStart } = knobs;
 
 export interface Slot {
   readonly cost: number;
@@ -56,9 +44,10 @@ export class DelayWindow {
   flushMs = 0;
   /** The steady part of the present flushes and round trips. It is latency only if a narrow window does not shorten it. */
   steadyMs = 0;
-  /** The least delay or `steadyMs` since the smallest window last failed to meet the target. */
+  /** A delay that the load was found not to cause. */
   #provenLatencyMs = 0;
-  #limit = firstLimit;
+  readonly #demand = new Demand();
+  #limit = tuning.firstBytes;
   #inFlight = 0;
   /** One large request may be in flight beside the window, so that it neither starves nor blocks small ones. */
   #oversize: Slot | null = null;
@@ -85,7 +74,7 @@ export class DelayWindow {
   }
 
   get limit(): number {
-    return Math.min(this.#limit, Math.max(idleLimitMax, this.#wideLimit) + this.#gain * this.#completed);
+    return Math.min(this.#limit, Math.max(tuning.idleBytesMax, this.#wideLimit) + this.#gain * this.#completed);
   }
 
   /** The mean delay of recent requests. */
@@ -95,8 +84,8 @@ export class DelayWindow {
 
   get targetMs(): number {
     const baseMs = Math.max(this.distanceMs, Math.min(this.#leastMs, this.#earlierLeastMs));
-    const extraMs = Math.max(this.#slackMs, Math.min(batching.msMax, batching.factor * baseMs));
-    return this.queueMs + Math.max(baseMs + extraMs, (1 + batching.factor) * this.#latencyMs);
+    const extraMs = Math.max(this.#slackMs, Math.min(tuning.extraMsMax, tuning.earlierFlushes * baseMs));
+    return this.queueMs + Math.max(baseMs + extraMs, (1 + tuning.earlierFlushes) * this.flushMs, tuning.latencyFactor * this.#provenLatencyMs);
   }
 
   get #latencyMs(): number {
@@ -105,7 +94,12 @@ export class DelayWindow {
 
   /** Whether the load has recently caused more than the target delay. */
   get isCongested(): boolean {
-    return this.#decayedAtMs - this.#congestedAtMs < congestionMemoryMs;
+    return this.#decayedAtMs - this.#congestedAtMs < wideStart.restMs;
+  }
+
+  /** Work arrives no faster than it has lately been served, so it is not the cause of a new delay. */
+  get isLoadUsual(): boolean {
+    return !this.#demand.isSurging && this.#decayedAtMs - this.#congestedAtMs > tuning.periodMs;
   }
 
   get isHalfFull(): boolean {
@@ -114,20 +108,21 @@ export class DelayWindow {
 
   hasRoomFor(cost: number): boolean {
     if (this.#probeUntilMs !== null) return this.#inFlight === 0;
-    return this.#fits(cost) || (cost > smallCost && this.#oversize === null);
+    return this.#fits(cost) || (cost > tuning.smallCost && this.#oversize === null);
   }
 
   #fits(cost: number): boolean {
-    return this.#inFlight - (this.#oversize?.cost ?? 0) + Math.max(cost, smallCost) <= this.limit;
+    return this.#inFlight - (this.#oversize?.cost ?? 0) + Math.max(cost, tuning.smallCost) <= this.limit;
   }
 
   /** Counts a request, even if there is no room for it. */
   enter(cost: number): Slot {
     const slot = { cost, load: this.#inFlight + cost, isProbe: this.#probeUntilMs !== null && this.#inFlight === 0 };
-    if (cost > smallCost && !this.#fits(cost)) this.#oversize ??= slot;
+    if (cost > tuning.smallCost && !this.#fits(cost)) this.#oversize ??= slot;
     // A head start is enough, and leaves a long link idle for less time.
     if (slot.isProbe) this.#probeUntilMs = this.#decayedAtMs + this.queueMs;
     this.#inFlight += cost;
+    this.#demand.add(cost);
     return slot;
   }
 
@@ -148,8 +143,18 @@ export class DelayWindow {
 
   #learnLatency({ cost, load }: Slot, delayMs: number): void {
     this.#leastMs = Math.min(this.#leastMs, delayMs);
-    const isProof = load - cost <= windowBounds.min && delayMs > this.targetMs;
-    this.#provenLatencyMs = Math.min(isProof ? Infinity : this.#provenLatencyMs, this.steadyMs, delayMs);
+    this.#provenLatencyMs = Math.min(this.#provenLatencyMs, delayMs, this.isLoadUsual ? Infinity : this.steadyMs);
+    const { targetMs } = this;
+    if (delayMs <= targetMs) {
+      if (this.#hadRoomAtMs === this.#decayedAtMs) this.#demand.settle();
+      return;
+    }
+    // A queue grows gradually, so only the jump counts. A second jump may come from the work that the first has let in.
+    if (this.isLoadUsual && this.#provenLatencyMs < this.queueMs) this.#provenLatencyMs = delayMs - this.#delayMs;
+    else if (load - cost <= windowBounds.min) {
+      this.#provenLatencyMs = Math.min(this.steadyMs, delayMs);
+      this.#limit *= this.targetMs / targetMs;
+    }
   }
 
   #adjust({ cost, load }: Slot, delayMs: number): void {
@@ -158,7 +163,7 @@ export class DelayWindow {
     // A limit that is not used is not tested either.
     const tested = Math.max(
       3 * this.#gain * load,
-      Math.min(idleLimitMax, (load * targetMs) / Math.max(0, delayMs - this.distanceMs)),
+      Math.min(tuning.idleBytesMax, (load * targetMs) / Math.max(0, delayMs - this.distanceMs)),
     );
     if (delayMs <= targetMs && this.#limit > tested) return;
     const share = Math.min(1, cost / this.#limit);
@@ -166,9 +171,14 @@ export class DelayWindow {
     const change = Math.max(-2, (targetMs - delayMs) / Math.min(2 * targetMs, Math.max(targetMs, delayMs)));
     const gain = change > 0 ? this.#gain : 1;
     // After a wide start, the many slow requests of one round would close the window, although they show what it can hold.
-    const proven = this.#wideLimit > idleLimitMax && change < 0 ? (provenShare * load * targetMs) / delayMs : 0;
-    const limit = Math.max(this.#limit + gain * change * cost + share * smallCost, Math.min(this.#limit, proven));
-    if (limit < windowBounds.min) this.#slackMs = Math.min(slack.msMax, this.#slackMs + share * (delayMs - targetMs));
+    const proven =
+      this.#wideLimit > tuning.idleBytesMax && change < 0 ? (wideStart.provenShare * load * targetMs) / delayMs : 0;
+    const limit = Math.max(
+      this.#limit + gain * change * cost + share * tuning.smallCost,
+      Math.min(this.#limit, proven),
+    );
+    if (limit < windowBounds.min)
+      this.#slackMs = Math.min(tuning.extraMsMax, this.#slackMs + share * (delayMs - targetMs));
     this.#limit = Math.min(windowBounds.max, Math.max(windowBounds.min, limit));
   }
 
@@ -177,15 +187,17 @@ export class DelayWindow {
     const elapsedMs = Math.max(0, nowMs - this.#decayedAtMs);
     this.#decayedAtMs = nowMs;
     if (this.#probeUntilMs === null) this.#completed *= Math.exp(-elapsedMs / this.targetMs);
-    this.#slackMs *= Math.exp(-elapsedMs / slack.decayMs);
+    this.#slackMs *= Math.exp(-elapsedMs / tuning.slackDecayMs);
+    this.#demand.advance(elapsedMs);
     this.#allowForLatency(isFull);
     if (!isFull) this.#hadRoomAtMs = nowMs;
     if (this.#inFlight === 0 && !isFull) this.#limit = this.limit;
     if (this.#probeUntilMs !== null && nowMs >= this.#probeUntilMs) this.#probeUntilMs = null;
-    const period = Math.floor(wallMs / periodMs);
+    const period = Math.floor(wallMs / tuning.periodMs);
     if (period === this.#period) return;
     this.#period = period;
-    const isStarting = this.#wideLimit > 0 && !this.isCongested && nowMs - this.#hadRoomAtMs < periodMs;
+    if (period % Math.max(1, Math.ceil(this.#latencyMs / tuning.latencyMsPerPeriod)) !== 0) return;
+    const isStarting = this.#wideLimit > 0 && !this.isCongested && nowMs - this.#hadRoomAtMs < tuning.periodMs;
     if (isFull && !isStarting && this.#delayMs > this.targetMs / 2) this.#probeUntilMs = nowMs + 2 * this.targetMs;
     if (Number.isFinite(this.#leastMs)) this.#earlierLeastMs = this.#leastMs;
     this.#leastMs = Number.POSITIVE_INFINITY;
@@ -196,10 +208,12 @@ export class DelayWindow {
     this.#limit = Math.max(windowBounds.min, Math.min(this.#limit, this.#inFlight));
   }
 
-  /** Call it for a request that finds no room, with the time until its deadline. Returns whether there is room now. */
+  /** Call it for a request that finds no room, with the time until its deadline. Returns whether it may enter. */
   widenFor(cost: number, leftMs: number): boolean {
+    const worstPerMs = Math.max(wideStart.worstBytesPerMs, knobs.demand.worstShare * this.#demand.perMs);
+    if (this.isLoadUsual && this.#inFlight + cost <= worstPerMs * leftMs) return true;
     if (this.isCongested) return false;
-    this.#limit = Math.max(this.#limit, Math.min(this.#wideLimit, worstBytesPerMs * leftMs));
+    this.#limit = Math.max(this.#limit, Math.min(this.#wideLimit, wideStart.worstBytesPerMs * leftMs));
     return this.hasRoomFor(cost);
   }
 
@@ -209,7 +223,7 @@ export class DelayWindow {
     this.#wideLimit = distanceMs + flushMs < wideStart.latencyMsMin ? 0 : Math.min(wideStart.bytesMax, bytes);
     // At worst, the delay grows in proportion to the window.
     const headroom = isFull && this.#delayMs > 0 ? this.targetMs / this.#delayMs : 1;
-    const startGain = isCongested ? 1 : Math.max(headroom, this.#wideLimit / idleLimitMax);
-    this.#gain = Math.min(gainMax, Math.max(1, startGain, (2 * this.#latencyMs) / this.queueMs));
+    const startGain = isCongested ? 1 : Math.max(headroom, this.#wideLimit / tuning.idleBytesMax);
+    this.#gain = Math.min(tuning.gainMax, Math.max(1, startGain, (2 * this.#latencyMs) / this.queueMs));
   }
 }

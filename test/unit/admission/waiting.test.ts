@@ -89,20 +89,6 @@ it('reservations last for the reruns of snapshot transactions on long links', as
   });
 }, 120_000);
 
-it.each(['n1 n2 n3', 'n2 n3'])('a steady load goes on when flushes take 250 ms longer on %s', async (slow) => {
-  await simulate({}, async ({ db, cluster, sleep }) => {
-    const writes = [];
-    const errors = [];
-    for (let i = 0; i < 360; i++) {
-      if (i === 40) for (const node of slow.split(' ')) cluster.slowDisk(node, 250);
-      writes.push(db.set(['k', i], 'x'.repeat(5_000)).catch(({ code }) => errors.push(code)));
-      await sleep(25);
-    }
-    await Promise.all(writes);
-    expect(errors).toEqual([]);
-  });
-});
-
 it('writes that need one of two slow disks do not delay those of sound groups', async () => {
   await simulate({ nodes: 7 }, async ({ db, cluster, sleep, now }) => {
     const slow = ['n1', 'n2'];

@@ -1,0 +1,22 @@
+/** Latency rises in a step, and the capacity stays. The journal of `simulate` is too small for that, so these use larger files. */
+import { expect, it } from 'vitest';
+import { checkout, quantileMs } from './compare.ts';
+import { runUnder } from './run.ts';
+
+const steady = (baseMs) => ({ baseMs, jitterMs: baseMs / 10, tailChance: 0, tailMs: 0 });
+const cluster = { seed: 1, nodes: 3, clients: 1, distances: [], link: steady(0.1), flush: steady(1), limits: {}, pauses: [] };
+const load = { kinds: ['put'], valueBytes: 5_000, perSecond: 40, forMs: 9_000 };
+
+it.each([
+  { part: 'disks', slow: 'n1 n2 n3', extraMs: 250, atMs: 1_500, msMax: 1_250 },
+  { part: 'disks', slow: 'n2 n3', extraMs: 1_000, atMs: 1_500, msMax: 5_000 },
+  { part: 'all-links', slow: 'n1 n2 n3', extraMs: 400, atMs: 1_500, msMax: 1_500 },
+  // No usual rate is known yet, so the windows narrow first.
+  { part: 'disks', slow: 'n1 n2 n3', extraMs: 500, atMs: 0, msMax: 6_000 },
+  { part: 'links', slow: 'n1 n2 n3', extraMs: 500, atMs: 0, msMax: 6_000 },
+])('a steady load goes on after a step: %o', async ({ slow, msMax, ...step }) => {
+  const nodes = slow.split(' ');
+  const { calls, suspicions } = await runUnder({ ...cluster, ...load, step: { ...step, nodes, forMs: 60_000 } }, checkout);
+  expect(quantileMs(calls, 1)).toBeLessThan(msMax);
+  expect(suspicions.filter((text) => text.startsWith('n1') || nodes.length === 3)).toEqual([]);
+});
