@@ -130,7 +130,10 @@ export class StepAside {
       if (session === null) return false;
       // If the peer's quickest link is as slow, the whole network is.
       const quickestMs = Math.min(...[...session.delays].map(([node, [, ms]]) => (node === id ? Infinity : ms)));
-      return isMuchSlower(session.roundTripMs, Math.max(usualRoundTripMs, Number.isFinite(quickestMs) ? quickestMs : 0));
+      return isMuchSlower(
+        session.roundTripMs,
+        Math.max(usualRoundTripMs, Number.isFinite(quickestMs) ? quickestMs : 0),
+      );
     });
     // To a busy process, all links look slow.
     return busyLagMs === 0 && queueing.length >= 2;

@@ -85,7 +85,14 @@ export class DelayWindow {
   get targetMs(): number {
     const baseMs = Math.max(this.distanceMs, Math.min(this.#leastMs, this.#earlierLeastMs));
     const extraMs = Math.max(this.#slackMs, Math.min(tuning.extraMsMax, tuning.earlierFlushes * baseMs));
-    return this.queueMs + Math.max(baseMs + extraMs, (1 + tuning.earlierFlushes) * this.flushMs, tuning.latencyFactor * this.#provenLatencyMs);
+    return (
+      this.queueMs +
+      Math.max(
+        baseMs + extraMs,
+        (1 + tuning.earlierFlushes) * this.flushMs,
+        tuning.latencyFactor * this.#provenLatencyMs,
+      )
+    );
   }
 
   get #latencyMs(): number {

@@ -4,7 +4,16 @@ import { checkout, quantileMs } from './compare.ts';
 import { runUnder } from './run.ts';
 
 const steady = (baseMs) => ({ baseMs, jitterMs: baseMs / 10, tailChance: 0, tailMs: 0 });
-const cluster = { seed: 1, nodes: 3, clients: 1, distances: [], link: steady(0.1), flush: steady(1), limits: {}, pauses: [] };
+const cluster = {
+  seed: 1,
+  nodes: 3,
+  clients: 1,
+  distances: [],
+  link: steady(0.1),
+  flush: steady(1),
+  limits: {},
+  pauses: [],
+};
 const load = { kinds: ['put'], valueBytes: 5_000, perSecond: 40, forMs: 9_000 };
 
 it.each([
@@ -16,7 +25,10 @@ it.each([
   { part: 'links', slow: 'n1 n2 n3', extraMs: 500, atMs: 0, msMax: 6_000 },
 ])('a steady load goes on after a step: %o', async ({ slow, msMax, ...step }) => {
   const nodes = slow.split(' ');
-  const { calls, suspicions } = await runUnder({ ...cluster, ...load, step: { ...step, nodes, forMs: 60_000 } }, checkout);
+  const { calls, suspicions } = await runUnder(
+    { ...cluster, ...load, step: { ...step, nodes, forMs: 60_000 } },
+    checkout,
+  );
   expect(quantileMs(calls, 1)).toBeLessThan(msMax);
   expect(suspicions.filter((text) => text.startsWith('n1') || nodes.length === 3)).toEqual([]);
 });
