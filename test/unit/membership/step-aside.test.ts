@@ -18,7 +18,7 @@ function asideAfter(phases) {
   const now = { ...calm, ms: 0 };
   const records = new PeerRecords();
   for (const id of ['n2', 'n3'])
-    Object.assign(records.of(id), { usualRoundTripMs: 1, session: { open: true, strain: now } });
+    Object.assign(records.of(id), { usualRoundTripMs: 1, session: { delays: new Map(), open: true, strain: now } });
   const distances = new MeasuredDistances('n1', records);
   const stepAside = new StepAside({
     nowMs: () => now.ms,
