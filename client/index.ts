@@ -12,7 +12,7 @@ export type {
 export type { Compacted, CompactOptions } from './admin/compact.ts';
 export type { CompactedSizes, CompactionStatus } from './wire/messages/compaction-messages.ts';
 export type { Usage, UsageOptions } from './admin/usage.ts';
-export type { FamilyUsage, FeatureUsage, IndexUsage, Size, SpaceUsage } from './admin/usage-tally.ts';
+export type { FamilyUsage, FeatureUsage, IndexUsage, Size, SpaceUsage, TenantUsage } from './admin/usage-tally.ts';
 export type { ReencryptOptions } from './admin/reencrypt.ts';
 export type { LogEvent } from './wire/embedded.ts';
 export type { Key, KeyPart } from './keys/keys.ts';

@@ -1,4 +1,6 @@
 /** Adds up rows, which arrive in key order, by what they belong to. Its memory does not grow with the number of spaces or families. */
+import { spaceNameOfId } from '../formats/space-record.ts';
+import { indexNameOf, isLocalEntry, tenantSpaceIdOf } from '../formats/tenant-keys.ts';
 import { decodeParts, type PlainPart } from '../keys/key-parts.ts';
 import type { EncodedKey } from '../keys/keys.ts';
 import { endOfPart, familyOf } from '../wire/placement/families.ts';
@@ -15,7 +17,7 @@ export interface Size {
 export interface SpaceUsage extends Size {
   /** The name of the space. */
   readonly space: string;
-  /** How many families it has. */
+  /** How many families it has, or how many tenants have rows in it. */
   readonly families: number;
 }
 
@@ -38,9 +40,14 @@ export interface FamilyUsage extends Size {
   readonly family: readonly PlainPart[];
 }
 
+export interface TenantUsage extends Size {
+  /** The name of the tenants and the id, such as `['org', 'acme']`. */
+  readonly tenant: readonly PlainPart[];
+}
+
 type Counted<T> = { -readonly [Field in keyof T]: T[Field] };
 
-/** The length of each list but that of families. */
+/** The length of each list but those of families and tenants. */
 export const listedMax = 1_000;
 const namedFeatures: readonly unknown[] = ['queue', 'saga', 'workflow', 'participant', 'table'];
 
@@ -48,23 +55,26 @@ const namedFeatures: readonly unknown[] = ['queue', 'saga', 'workflow', 'partici
 class Largest<T extends Size> {
   hasDropped = false;
   #entries = new Map<string, Counted<T>>();
+  /** The spaces and indexes of tenants, whose number the nodes limit. */
+  readonly #recurring = new Map<string, Counted<T>>();
   readonly #max: number;
 
   constructor(max: number) {
     this.#max = max;
   }
 
-  /** An entry can be dropped when a later one is created, so it must be complete by then. */
-  entry(id: string, create: () => T): Counted<T> {
-    const found = this.#entries.get(id);
+  /** Unless it recurs, an entry can be dropped when a later one is created, so it must be complete by then. */
+  entry(id: string, create: () => T, recurs = false): Counted<T> {
+    const found = this.#entries.get(id) ?? this.#recurring.get(id);
     if (found !== undefined) return found;
     if (this.#entries.size >= 2 * this.#max) this.#trim();
     const created = create();
-    this.#entries.set(id, created);
+    (recurs ? this.#recurring : this.#entries).set(id, created);
     return created;
   }
 
   get sorted(): Counted<T>[] {
+    for (const [id, entry] of this.#recurring) this.#entries.set(id, entry);
     this.#trim();
     return [...this.#entries.values()];
   }
@@ -81,13 +91,17 @@ export class UsageTally {
   readonly indexes = new Largest<IndexUsage>(listedMax);
   readonly features = new Largest<FeatureUsage>(listedMax);
   readonly families: Largest<FamilyUsage>;
+  readonly tenants: Largest<TenantUsage>;
+  readonly #tenantNames: ReadonlySet<unknown>;
   /** The spaces whose plain keys may have been dropped before their families arrived. */
   readonly withoutPlainKeys = new WeakSet<object>();
-  /** The first part of the current keys, and the entries that they count for. */
+  /** The common beginning of the current keys, and the entries that they count for. */
   #head: EncodedKey | null = null;
   #counted: Counted<Size>[] = [];
 
-  constructor(families: number) {
+  constructor(families: number, tenantNames: ReadonlySet<unknown> = new Set()) {
+    this.#tenantNames = tenantNames;
+    this.tenants = new Largest(families);
     this.families = new Largest(families);
   }
 
@@ -108,9 +122,32 @@ export class UsageTally {
     const [first] = decodeParts(head);
     // A plain string would count as a space of its own.
     if (!Array.isArray(first) && head === key) return;
+    if (Array.isArray(first) && this.#tenantNames.has(first[0]))
+      return this.#beginInTenant(key, head, first as PlainPart[]);
     this.#head = head;
     if (typeof first === 'string') this.#counted.push(this.#space(first, false));
     else if (Array.isArray(first)) this.#counted.push(...this.#entriesOf(head, first as PlainPart[]));
+  }
+
+  #beginInTenant(key: EncodedKey, family: EncodedKey, tenant: readonly PlainPart[]): void {
+    const id = tenantSpaceIdOf(key);
+    // An erased tenant has only its mark.
+    if (id === undefined) return;
+    const [space, end] = [spaceNameOfId(id), endOfPart(key, family.length)];
+    this.#counted.push(this.tenants.entry(family, () => ({ tenant, keys: 0, bytes: 0 })));
+    if (isLocalEntry(key)) {
+      this.#head = key.slice(0, endOfPart(key, endOfPart(key, end)));
+      this.#counted.push(this.#index(space, spaceNameOfId(indexNameOf(key) ?? ''), true));
+      return;
+    }
+    const usage = this.spaces.entry(space, () => ({ space, keys: 0, bytes: 0, families: 0 }), true);
+    usage.families++;
+    this.#head = key.slice(0, end);
+    this.#counted.push(usage);
+  }
+
+  #index(space: string, index: string, recurs = false): Counted<IndexUsage> {
+    return this.indexes.entry(JSON.stringify([space, index]), () => ({ space, index, keys: 0, bytes: 0 }), recurs);
   }
 
   #space(space: string, isFamily: boolean): Counted<SpaceUsage> {
@@ -130,10 +167,7 @@ export class UsageTally {
       space.families++;
       return [own, space];
     }
-    if (feature === 'index' && typeof index === 'string') {
-      const space = String(owner);
-      return [this.indexes.entry(JSON.stringify([space, index]), () => ({ space, index, keys: 0, bytes: 0 }))];
-    }
+    if (feature === 'index' && typeof index === 'string') return [this.#index(String(owner), index)];
     const names = { feature: String(feature), name: namedFeatures.includes(feature) ? String(owner) : '' };
     return [this.features.entry(JSON.stringify(names), () => ({ ...names, keys: 0, bytes: 0 }))];
   }

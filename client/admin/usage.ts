@@ -1,12 +1,17 @@
 /** `db.usage`: finds out what fills the database, by reading all keys that the caller may read. */
 import type { Router } from '../connection/routing.ts';
+import { isIndexKey } from '../formats/space-record.ts';
+import { tenantIdOf, tenantMark } from '../formats/tenant-keys.ts';
 import { featurePrefix } from '../keys/feature-keys.ts';
 import type { EncodedKey } from '../keys/keys.ts';
 import { encodePrefix } from '../keys/prefix.ts';
+import { requireTenant, type SelectedTenant } from '../keys/tenant-selector.ts';
+import type { TenantSelector } from '../keys/tenant.ts';
 import { checkOptions, checkRange, invalid, type OperationOptions } from '../options.ts';
 import { present } from '../ranges/instant.ts';
 import { asking } from '../ranges/page-call.ts';
 import { Pager } from '../ranges/pages.ts';
+import { TenantSpans } from '../ranges/tenant-spans.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { addNames, fieldsOf } from '../wire/messages/fields.ts';
@@ -17,13 +22,15 @@ import { keyRange } from '../wire/placement/key-range.ts';
 import { NodeCall } from './node-call.ts';
 import { retryRequest } from './retry-request.ts';
 import { listedMax, UsageTally } from './usage-tally.ts';
-import type { FamilyUsage, FeatureUsage, IndexUsage, Size, SpaceUsage } from './usage-tally.ts';
+import type { FamilyUsage, FeatureUsage, IndexUsage, Size, SpaceUsage, TenantUsage } from './usage-tally.ts';
 
 /** `timeoutMs` applies to each page. */
 export interface UsageOptions extends OperationOptions {
   /** Reads only the space of this name, and its indexes. By default, everything is read. */
   space?: string | undefined;
-  /** How many of the largest families to list; by default 10, and at most 1,000. */
+  /** Reads only this tenant, without its entries in global indexes. By default, all tenants are read. */
+  tenant?: TenantSelector | undefined;
+  /** How many of the largest families and tenants to list; by default 10, and at most 1,000. */
   families?: number | undefined;
   /** Called after each page with the totals so far. */
   onProgress?: ((total: Size) => void) | undefined;
@@ -41,11 +48,13 @@ export interface Usage extends Size {
   readonly other: Size;
   /** The largest families of the application. Their keys also count for their spaces. */
   readonly families: readonly FamilyUsage[];
+  /** The largest tenants, with their rows and local index entries. Those also count for spaces such as `org/ticket`. */
+  readonly tenants: readonly TenantUsage[];
   /** False if the user may read only a part of the keys. The figures are then those of that part. */
   readonly isComplete: boolean;
 }
 
-const optionNames = { space: true, families: true, onProgress: true, timeoutMs: true, signal: true };
+const optionNames = { space: true, tenant: true, families: true, onProgress: true, timeoutMs: true, signal: true };
 const levelOfOwnRights = 6;
 
 const isUnder = (prefix: EncodedKey, key: EncodedKey): boolean =>
@@ -53,16 +62,18 @@ const isUnder = (prefix: EncodedKey, key: EncodedKey): boolean =>
 
 export async function usage(router: Router, options: UsageOptions = {}): Promise<Usage> {
   checkOptions(options, optionNames, 'the options of usage');
-  const { space, families = 10, onProgress, ...calls } = options;
+  const { space, tenant, families = 10, onProgress, ...calls } = options;
   if (space !== undefined && typeof space !== 'string') throw invalid('space', 'the name of a space', space);
   if (onProgress !== undefined && typeof onProgress !== 'function')
     throw invalid('onProgress', 'a function', onProgress);
-  const tally = new UsageTally(checkRange('families', families, 1, listedMax));
-  const wanted = space === undefined ? [''] : [[space], [[space]], featurePrefix('index', space)].map(encodePrefix);
-  const readable = await readablePrefixes(router, calls);
+  checkRange('families', families, 1, listedMax);
+  const selected = tenant === undefined ? undefined : requireTenant('tenant', tenant);
+  const { readable, tenantNames } = await rightsOf(router, calls);
+  const tally = new UsageTally(families, tenantNames);
+  const { wanted, only } = scopeOf(space, selected, tenantNames);
   const prefixes = within(wanted, readable);
   if (prefixes.length === 0) throw new DtpError('not-allowed', 'This user may read none of these keys.');
-  for (const prefix of prefixes) await scan(router, prefix, tally, calls, () => onProgress?.({ ...tally.total }));
+  for (const prefix of prefixes) await scan(router, prefix, tally, calls, only, () => onProgress?.({ ...tally.total }));
 
   const spaces = tally.spaces.sorted;
   for (const each of spaces.filter((found) => tally.withoutPlainKeys.has(found))) {
@@ -88,7 +99,26 @@ export async function usage(router: Router, options: UsageOptions = {}): Promise
     ...lists,
     other: { keys: rest('keys'), bytes: rest('bytes') },
     families: tally.families.sorted,
+    tenants: tally.tenants.sorted,
     isComplete: wanted.every((prefix) => prefixes.includes(prefix)),
+  };
+}
+
+/** `only` is set for a space in tenants, whose keys lie between those of other spaces. */
+function scopeOf(
+  space: string | undefined,
+  tenant: SelectedTenant | undefined,
+  tenantNames: ReadonlySet<string>,
+): { wanted: EncodedKey[]; only?: TenantSpans } {
+  if (space === undefined) return { wanted: [tenant?.encoded ?? ''] };
+  const name = (tenant?.family[0] as string | undefined) ?? tenantIdOf(space);
+  if (name === undefined || (tenant === undefined && !tenantNames.has(name)))
+    return { wanted: [[space], [[space]], featurePrefix('index', space)].map(encodePrefix) };
+  const own = tenantIdOf(space) === name ? space.slice(name.length + 1) : space;
+  const only = new TenantSpans(name, [[own], [tenantMark, own]]);
+  return {
+    wanted: tenant === undefined ? [only.from, encodePrefix(featurePrefix('index', space))] : [tenant.encoded],
+    only,
   };
 }
 
@@ -102,17 +132,20 @@ function within(wanted: readonly EncodedKey[], readable: readonly EncodedKey[]):
 }
 
 /** Older nodes do not tell a user's rights. The scan then fails unless the user may read all of it. */
-function readablePrefixes(router: Router, options: OperationOptions): Promise<readonly EncodedKey[]> {
+function rightsOf(
+  router: Router,
+  options: OperationOptions,
+): Promise<{ readable: EncodedKey[]; tenantNames: Set<string> }> {
   return retryRequest(router, options, async ({ failures, inTime }) => {
     const live = router.members.map(({ peer }) => peer).filter(({ session }) => session !== null);
     const able = live.filter(({ session }) => (session?.peer.level ?? 0) >= levelOfOwnRights);
     const peer = able[failures % able.length];
     if (live.length === 0) throw new DtpError('unreachable', 'No node is connected.');
-    if (peer === undefined) return [''];
+    if (peer === undefined) return { readable: [''], tenantNames: new Set<string>() };
     const compose = (request: number): Message => addNames<Message>([Tag.status, request], { rights: true });
     const answer = await new NodeCall<StatusIs>(router, inTime(3_000), peer.id, compose, Tag.statusIs, null).begin();
-    const { read } = fieldsOf(answer).status as { read: string[] };
-    return read.map((hex) => Buffer.from(hex, 'hex').toString('latin1'));
+    const { read, tenants } = fieldsOf(answer).status as { read: string[]; tenants: string[] };
+    return { readable: read.map((hex) => Buffer.from(hex, 'hex').toString('latin1')), tenantNames: new Set(tenants) };
   });
 }
 
@@ -122,6 +155,7 @@ async function scan(
   prefix: EncodedKey,
   tally: UsageTally,
   options: OperationOptions,
+  only?: TenantSpans,
   onPage?: () => void,
 ): Promise<void> {
   const range = keyRange(prefix, `${prefix}\xff`, router.view.partitions);
@@ -136,7 +170,8 @@ async function scan(
     pager.moment = present;
     const { rows } = await pager.next(limits.pageRowsMax);
     for (const row = new RowReader(rows); row.hasRow; row.advance())
-      if (typeof row.bareCell === 'number') tally.add(row.key, row.valueEnd - row.valueAt);
+      if (typeof row.bareCell === 'number' && (only?.has(row.key) !== false || isIndexKey(row.key)))
+        tally.add(row.key, row.valueEnd - row.valueAt);
     onPage?.();
   }
 }

@@ -39,6 +39,8 @@ export interface HoldOptions {
   /** The read timestamp. Defaults to now. */
   readonly at?: Version | Date | undefined;
   readonly line?: string;
+  /** The only keys that will be read. Other replica groups need not be up. */
+  readonly within?: Bounds | undefined;
   readonly isBackup?: boolean;
   /** Skips the throttling of bulk reads, for a cluster that has no other clients. */
   readonly isUrgent?: boolean;
@@ -104,9 +106,15 @@ export class RawCluster {
     return { cluster: this.name, line, at };
   }
 
-  async hold({ at: wanted, line: known, isBackup = false, isUrgent = false }: HoldOptions): Promise<RawSnapshot> {
+  async hold({
+    at: wanted,
+    line: known,
+    within = allKeys,
+    isBackup = false,
+    isUrgent = false,
+  }: HoldOptions): Promise<RawSnapshot> {
     const flags = RangeFlag.hold | (isBackup ? RangeFlag.backup : 0);
-    const holder = this.#pager(allKeys, { ...momentOf('at', wanted), line: known ?? null }, flags);
+    const holder = this.#pager(within, { ...momentOf('at', wanted), line: known ?? null }, flags);
     const { at, line, holdMs } = await holder.next(0);
     const renew = (): void => {
       // If the snapshot has expired, the next page read reports it.

@@ -15,6 +15,7 @@ export const commandModules: Record<string, () => Promise<Register>> = {
   get: async () => (await import('./data/get.ts')).registerGet,
   set: async () => (await import('./data/set.ts')).registerSet,
   delete: async () => (await import('./data/delete.ts')).registerDelete,
+  erase: async () => (await import('./data/erase.ts')).registerErase,
   'list count': async () => (await import('./data/list.ts')).registerList,
   watch: async () => (await import('./data/watch.ts')).registerWatch,
   export: async () => (await import('./interchange/export.ts')).registerExport,

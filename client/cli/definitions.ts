@@ -52,8 +52,9 @@ export function rangeIn(definitions: Definitions | undefined, range: Range | und
   const typed = range && definitions.typedSelector(range);
   if (typed !== undefined) return typed;
   const names = [...definitions.spaces.keys()].join(', ') || 'none';
+  const flags = definitions.tenants.size > 0 ? '--space NAME or --tenant NAME:ID' : '--space NAME';
   throw new InputError(
-    `with --definitions, the range must lie within one exported space (${names}); use --space NAME`,
+    `with --definitions, the range must lie within one exported space (${names}); use ${flags}`,
     'usage',
   );
 }

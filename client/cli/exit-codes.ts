@@ -157,7 +157,8 @@ const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
     refused: `${withCluster.refused}; or a node could not start again, and keeps running`,
   },
   upgrade: { absent: 'a node does not answer', refused: `${withCluster.refused}; or with --finish: a node prevents the upgrade` },
-  backup: ofBackups, 'restore-cluster': ofBackups, 'restore-keys': { ...ofBackups, absent: 'there was no such key' },
+  backup: ofBackups, 'restore-cluster': ofBackups, erase: { unknown: brokenOff },
+  'restore-keys': { ...ofBackups, absent: 'there was no such key', refused: `${ofBackups.refused}; or a unique value is taken` },
   'restore-access': { ...ofBackups, unknown: 'outcome unknown: check dtp user list' },
   export: { refused: `${withCluster.refused}; or the file exists, or the history has expired`, output: 'the output can’t be written' },
   import: {

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 
 export const commandGroups: Readonly<Record<string, readonly string[]>> = {
   'Run a cluster': ['up', 'init', 'node', 'check', 'gateway'],
-  'Read and write': ['get', 'set', 'delete', 'list', 'count', 'watch', 'export', 'import', 'ledger'],
+  'Read and write': ['get', 'set', 'delete', 'erase', 'list', 'count', 'watch', 'export', 'import', 'ledger'],
   'Background work': ['queue', 'saga', 'workflow'],
   Monitor: ['status', 'usage', 'dashboard', 'explain'],
   'Maintain and repair': [

@@ -1,7 +1,11 @@
 /** The key browser: pages of keys, and the versions of one key that the history still has. */
 import { parseKey } from '../cli/data/keys.ts';
-import { DtpError, type Database, type Key, type Row, type Selector } from '../index.ts';
+import { isFamily } from '../cli/data/ranges.ts';
+import { DtpError, type Database, type Key, type KeyPart, type Row, type Selector } from '../index.ts';
 import { rowVersionOf } from '../keys/row-version.ts';
+import { spaceNameOf } from '../keys/space.ts';
+import { isNameOfTenants } from '../layers/versions/newest-version.ts';
+import { routerOf } from '../router-of.ts';
 import { wallMsOf } from '../wire/instants.ts';
 import type { KeyHistory, KeyPage } from './model.ts';
 import { keyText, valueLine, valueText } from './text.ts';
@@ -18,10 +22,17 @@ function lineOf(row: { readonly value: unknown }): string {
 }
 
 /** In the order in which they are tried. A role for `["shop"]` may list that prefix, but not `shopping` too. */
-function selectorsFor(text: string): Selector[] {
+async function selectorsFor(db: Database, text: string): Promise<Selector[]> {
   if (text === '') return [[]];
   const key = parseKey(text);
+  // The index entries of a tenant sort before its rows, and would fill the first pages.
+  if (await isTenant(db, key)) return [{ startsWith: key, start: [key[0] as KeyPart, ''] }];
   return [{ startsWith: key }, { prefix: key }, ...(typeof key === 'string' ? [{ startsWith: [[key]] }] : [])];
+}
+
+async function isTenant(db: Database, key: Key): Promise<boolean> {
+  const name = isFamily(key) ? spaceNameOf(key) : undefined;
+  return name !== undefined && isNameOfTenants(routerOf(db), name, { ifForbidden: false });
 }
 
 /** The cursor begins with the position of the selector that matched. */
@@ -29,7 +40,7 @@ export async function listKeys(db: Database, text: string, cursor: string | null
   const [, chosen, position] = /^(\d):(.*)$/.exec(cursor ?? '') ?? [];
   let refusal: unknown;
   let isAllowed = false;
-  for (const [index, selector] of selectorsFor(text).entries()) {
+  for (const [index, selector] of (await selectorsFor(db, text)).entries()) {
     if (chosen !== undefined && Number(chosen) !== index) continue;
     try {
       const listing = db.list(selector, { limit: rowsPerPage, cursor: position, at: 'now', keysOnly });

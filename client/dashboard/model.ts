@@ -62,6 +62,7 @@ export interface Transactions {
     readonly reruns: number;
     readonly keys: readonly { readonly key: string; readonly reruns: number }[];
     readonly spaces: readonly { readonly space: string; readonly reruns: number }[];
+    readonly tenants?: readonly { readonly tenant: string; readonly reruns: number }[];
   };
   readonly slowest: readonly { readonly transaction: string; readonly tookMs: number; readonly answer: string }[];
 }

@@ -1,4 +1,5 @@
 /** What the selectors of tenants carry. */
+import { isIndexKey, spaceIdOfKey, type SpaceId } from '../formats/space-record.ts';
 import { inspect } from '../inspect.ts';
 import { invalid } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -16,6 +17,12 @@ export interface SelectedTenant {
 
 /** Registered, like the marks of spaces. */
 export const selectedTenant = Symbol.for('dtp-cluster tenant');
+
+/** The encoded names of the tenants that this process has defined. Only statistics depend on them. */
+export const definedTenants = new Set<SpaceId | undefined>();
+
+export const isInDefinedTenant = (key: EncodedKey): boolean =>
+  definedTenants.has(spaceIdOfKey(key)) && !isIndexKey(key);
 
 /** Undefined unless the selector is a whole tenant. */
 export function tenantOf(selector: unknown): SelectedTenant | undefined {

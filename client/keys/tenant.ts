@@ -1,11 +1,12 @@
 /** Tenants: families that hold the rows and index entries of several spaces. formats/tenant-keys.ts has their layout. */
+import { spaceIdOf } from '../formats/space-record.ts';
 import { invalid } from '../options.ts';
 import type { PlainPart } from './key-parts.ts';
 import { encodeKey, type Key } from './keys.ts';
 import type { Schema } from './schema.ts';
 import { definitionFrom, familyOfTenant, schemaVersionFor, spaceFrom } from './space.ts';
 import type { KeyMaker, Lookups, Parts, Selecting, SpaceDefinition, SpaceOptions, TypedKey } from './space.ts';
-import { selectedTenant, type SelectedTenant } from './tenant-selector.ts';
+import { definedTenants, selectedTenant, type SelectedTenant } from './tenant-selector.ts';
 
 /** Selects the rows of one tenant in all of its spaces. It is also the prefix for the tenant's role. */
 export type TenantSelector<Id extends PlainPart[] = PlainPart[]> = readonly [tenant: readonly [name: string, ...Id]];
@@ -87,6 +88,7 @@ export interface Tenant<Id extends PlainPart[] = PlainPart[]> {
  */
 export function tenant<Id extends PlainPart[] = PlainPart[]>(name: string): Tenant<Id> {
   if (typeof name !== 'string' || name.includes('/')) throw invalid('name', 'a string without a slash', name);
+  definedTenants.add(spaceIdOf(name));
   const spaces = new Map<string, SpaceDefinition>();
   const select = (...id: PlainPart[]): Parts => {
     const family = familyOfTenant(name, id);

@@ -2,8 +2,17 @@
 import { types } from 'node:util';
 import { droppedFields, pathText } from '../keys/field-paths.ts';
 import type { Key } from '../keys/keys.ts';
-import { isWholeSpace, spaceFrom, spaceNameOf, spaceOf, type Space, type SpaceDefinition } from '../keys/space.ts';
+import {
+  isWholeSpace,
+  spaceFrom,
+  spaceNameOf,
+  spaceOf,
+  tenantSpaceNameOf,
+  type Space,
+  type SpaceDefinition,
+} from '../keys/space.ts';
 import { decodeOf, encodeFor } from '../keys/stored.ts';
+import { selectedTenant, tenantOf } from '../keys/tenant-selector.ts';
 import { partsAround } from '../ranges/gap.ts';
 import { select, type Conditions, type Selector } from '../ranges/selector.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -15,6 +24,8 @@ import type { AnySignals, WorkflowOutline } from './workflow/requests.ts';
 
 export class Definitions {
   readonly spaces = new Map<string, SpaceDefinition>();
+  /** By the name of the tenants, and then by the name within each. `spaces` has them too, with names such as `org/ticket`. */
+  readonly tenants = new Map<string, Map<string, SpaceDefinition>>();
   readonly queues = new Map<string, Queue>();
   readonly sagas = new Map<string, SagaOutline>();
   readonly workflows = new Map<string, WorkflowOutline<unknown, unknown, AnySignals>>();
@@ -25,13 +36,22 @@ export class Definitions {
   constructor(exported: readonly unknown[] = []) {
     // The proxy of an RPC client seems to have every method.
     for (const each of exported.filter((value) => !types.isProxy(value))) {
-      const { all, family, feature, fn, schemas } = (each ?? {}) as Record<string, unknown>;
-      if (typeof all === 'function' && typeof family === 'function') add('spaces', this.spaces, spaceOf(all() as Key));
+      const { all, family, in: inTenant, feature, fn, schemas } = (each ?? {}) as Record<string, unknown>;
+      if (typeof all === 'function' && typeof (family ?? inTenant) === 'function')
+        add('spaces', this.spaces, spaceOf(all() as Key));
       else if (typeof fn === 'function' && schemas !== undefined) add('workflows', this.workflows, each);
       else if (feature === 'saga') add('sagas', this.sagas, each);
       else if (feature === 'queue') add('queues', this.queues, each);
     }
-    for (const [name, definition] of this.spaces) this.#makers.set(name, spaceFrom(definition) as Space<unknown>);
+    for (const [name, definition] of this.spaces) {
+      this.#makers.set(name, spaceFrom(definition) as Space<unknown>);
+      const { tenant } = definition;
+      if (tenant === undefined) continue;
+      if (this.spaces.has(tenant.name))
+        throw new DtpError('invalid-argument', `${tenant.name} is the name of both an exported space and of tenants.`);
+      const spaces = this.tenants.get(tenant.name) ?? new Map<string, SpaceDefinition>();
+      this.tenants.set(tenant.name, spaces.set(tenant.space, definition));
+    }
   }
 
   get isEmpty(): boolean {
@@ -62,7 +82,12 @@ export class Definitions {
 
   /** The same key with the schema and indexes of its space; undefined if no exported space contains it. */
   typed(key: Key): Key | undefined {
-    return this.space(spaceNameOf(key))?.from(key);
+    return this.space(this.#nameOf(key))?.from(key);
+  }
+
+  #nameOf(key: Key): string | undefined {
+    const name = spaceNameOf(key);
+    return name !== undefined && this.tenants.has(name) ? tenantSpaceNameOf(key) : name;
   }
 
   /** The first field of the value that a write with this key of `typed` would not store. @throws DtpError `value-invalid`. */
@@ -71,17 +96,25 @@ export class Definitions {
     return path && pathText(path);
   }
 
-  /** The same range with the definition of its space; undefined unless it lies within one exported space. */
+  /** The same range with the definition of its space; undefined unless it lies within one exported space or one tenant. */
   typedSelector(conditions: Conditions<Key>): Selector | undefined {
     const { prefix } = conditions as { prefix?: Key };
     const [first] = Object.values(conditions) as Key[];
-    const space = this.space(spaceNameOf(prefix ?? (first as Key)));
+    const tenant = tenantOf(prefix);
+    if (tenant !== undefined) {
+      const spaces = this.tenants.get(tenant.family[0] as string);
+      const value = { ...tenant, spaces };
+      return spaces && { ...conditions, prefix: Object.defineProperty([tenant.family], selectedTenant, { value }) };
+    }
+    const space = this.space(this.#nameOf(prefix ?? (first as Key)));
     if (space === undefined) return undefined;
     if (isWholeSpace(prefix)) return { ...conditions, prefix: space.all };
     const { from, to } = select(conditions, 1).range;
-    const whole = select(space.all, 1);
+    const isInTenant = spaceOf(space.all())?.tenant !== undefined;
+    const all = isInTenant ? space.from((prefix ?? (first as Key)).slice(0, 2)) : space.all;
+    const whole = select(all, 1);
     if (!partsAround(whole.range, whole.gap).some((part) => part.from <= from && to <= part.to)) return undefined;
-    if (prefix === undefined) return { ...conditions, prefix: space.all };
+    if (prefix === undefined) return { ...conditions, prefix: all };
     // The second condition changes nothing, but turns off the client's warning of families. Commands have their own.
     const typed = space.from(prefix);
     return { ...(typed.length === 1 && { startsWith: prefix }), ...conditions, prefix: typed };
@@ -90,7 +123,7 @@ export class Definitions {
 
 // For the commands, which do not import the client's core.
 export { rowVersionOf, shownVersionOf } from '../keys/row-version.ts';
-export { spaceNameOf, wholeSpaceNamed } from '../keys/space.ts';
+export { spaceNameOf, tenantSpaceNameOf, wholeSpaceNamed } from '../keys/space.ts';
 
 function add(what: string, all: Map<string, unknown>, definition: unknown): void {
   const { name } = definition as { name: string };

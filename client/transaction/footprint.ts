@@ -210,7 +210,7 @@ export class Footprint {
 
   refusalOf(key: EncodedKey | null): DtpError | undefined {
     const change = this.#entries.get(key ?? '')?.change;
-    return change?.kind === 'operate' ? change.operations.at(-1)?.refusal?.() : undefined;
+    return change?.kind === 'operate' ? change.operations.findLast(({ refusal }) => refusal !== undefined)?.refusal?.() : undefined;
   }
 
   get hasRenewals(): boolean {

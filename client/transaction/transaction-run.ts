@@ -9,7 +9,7 @@
  */
 import { AsyncResource } from 'node:async_hooks';
 import { types } from 'node:util';
-import { tenantOf, type SelectedTenant } from '../keys/tenant-selector.ts';
+import { isInDefinedTenant, tenantOf, type SelectedTenant } from '../keys/tenant-selector.ts';
 import { isAnyWatched, runWatched, reportWrite, unwatch, type Watched } from './self-conflict.ts';
 import { Attempt, type AttemptOwner, type Outcome } from './attempt.ts';
 import { Call, type Obstacle } from '../connection/call.ts';
@@ -396,7 +396,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     const { reason, key, value } = fieldsOf(answer);
     const phase = this.#phase;
     this.#reservation = reservation;
-    this.router.conflicts.aborted(answer, ranges);
+    this.router.conflicts.aborted(answer, ranges, isInDefinedTenant);
     this.#losses.aborted(answer, this.#footprint);
     if (this.#hooks !== null) this.#hooks.metHold = this.#losses.held !== undefined;
     if (this.#losses.streak?.isSelfInflicted === true) return this.#reject(selfConflict(this.#losses.key, this.details()));

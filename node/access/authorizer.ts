@@ -3,6 +3,7 @@
  * record that this node knows, and contacts no other node. Where clients without a login are admitted, they may do
  * everything except read or change that record.
  */
+import { prefixOfTenants } from '../../client/formats/tenant-keys.ts';
 import { accessKey } from '../../client/wire/auth/access-record.ts';
 import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import { refusal } from '../../client/wire/transport/handshake.ts';
@@ -137,6 +138,15 @@ export class Authorizer {
   /** A client without a login is admitted only where it may do everything. */
   rightsOf(caller: Caller): Rights {
     return this.#clients.get(caller)?.rights ?? allRights;
+  }
+
+  /** The answer to a client's question about its rights. `tenants` has names such as `org`, and no ids. */
+  reportTo(caller: Caller): { read: string[]; tenants: string[] } {
+    const rights = this.rightsOf(caller);
+    const tenants = [...this.#options.spaceRules.all].filter(
+      ({ id, record }) => record.isTenant === true && rights.mayUseSome(prefixOfTenants(id)),
+    );
+    return { read: rights.readPrefixes, tenants: tenants.map(({ name }) => name) };
   }
 
   nameOf(caller: Caller): string | undefined {

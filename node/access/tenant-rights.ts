@@ -19,7 +19,7 @@ import {
 import type { SpaceRules } from '../commit/space-rules.ts';
 import type { Rights } from './rights.ts';
 
-export type KnownSpaces = Pick<SpaceRules, 'get' | 'isTenant'>;
+export type KnownSpaces = Pick<SpaceRules, 'all' | 'get' | 'isTenant'>;
 
 /** The prefixes of the space's rows. A name without a record may become either kind of space, so it has two sets. */
 export function possiblePrefixesOf(space: SpaceId, known: KnownSpaces): Key[][] {

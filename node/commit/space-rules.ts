@@ -96,7 +96,7 @@ export class SpaceRules {
 
   /** A snapshot of a tenant must not be older than this, or it would find indexes unbuilt that were built before it began. */
   earliestSnapshotOf(key: Key): Version {
-    return this.#isInTenant(key) ? this.#tenantsChangedAt : 0;
+    return this.isInTenant(key) ? this.#tenantsChangedAt : 0;
   }
 
   /** The erasure marks of the tenants in which a commit stores values, except those that it writes itself. */
@@ -106,7 +106,7 @@ export class SpaceRules {
     const marks = new Set<Key>();
     let family: Key | undefined;
     for (const key of writeKeys.filter((_, i) => writeValues[i] !== null).concat(operands)) {
-      if ((family !== undefined && key.startsWith(family)) || !this.#isInTenant(key)) continue;
+      if ((family !== undefined && key.startsWith(family)) || !this.isInTenant(key)) continue;
       family = familyOf(key) as Key;
       marks.add(erasureKeyOf(family));
     }
@@ -114,7 +114,7 @@ export class SpaceRules {
     return [...marks];
   }
 
-  #isInTenant(key: Key): boolean {
+  isInTenant(key: Key): boolean {
     return this.#ruleOfName(key)?.record.isTenant === true && !isIndexKey(key) && familyOf(key) !== null;
   }
 

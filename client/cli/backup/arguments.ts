@@ -1,6 +1,9 @@
 /** Parses the range, timestamp and number arguments of the backup commands. */
 import { Option } from 'commander';
 import type { Bounds, Row, Rows } from '../../backup/rows.ts';
+import { isErasureKey } from '../../formats/tenant-keys.ts';
+import type { Definitions } from '../../layers/definitions.ts';
+import type { TenantSpans } from '../../ranges/tenant-spans.ts';
 import { partsAround } from '../../ranges/gap.ts';
 import { select } from '../../ranges/selector.ts';
 import { InputError } from '../exit-codes.ts';
@@ -9,19 +12,32 @@ import { instantHelp, parseInstant, spanMsOf } from '../data/times.ts';
 import { duration } from '../../text/duration.ts';
 import { wholeNumber } from '../whole-number.ts';
 
-/** In key order. A space has two ranges: its plain keys and its families. */
-export function boundsOf(options: RangeOptions): Bounds[] | null {
-  const selector = selectorOf(options);
-  if (selector === undefined) return null;
-  const { range, gap } = select(selector, 1);
-  return gap?.hasUserKeys === true ? partsAround(range, gap) : [range];
+export interface SelectedBounds extends Bounds {
+  /** For one space in all tenants: the keys that are selected. */
+  readonly spans?: TenantSpans | undefined;
 }
 
+/** In key order. A space has two ranges: its plain keys and its families. */
+export function boundsOf(options: RangeOptions, definitions: Definitions | undefined): SelectedBounds[] | null {
+  const selector = selectorOf(options);
+  if (selector === undefined) return null;
+  const { range, gap } = select((options.space !== undefined && definitions?.typedSelector(selector)) || selector, 1);
+  return gap?.hasUserKeys === true ? partsAround(range, gap) : [{ ...range, spans: gap?.between }];
+}
+
+/** The whole family, with its index entries and its erasure mark. */
+export function boundsOfTenant({ tenant }: RangeOptions): Bounds | undefined {
+  return tenant && select([tenant[0]], 1).range;
+}
+
+/** Includes the erasure marks of the tenants that it passes. */
 export async function* rowsOfAll(
-  ranges: readonly Bounds[],
+  ranges: readonly SelectedBounds[],
   rowsOf: (bounds: Bounds) => Rows,
 ): AsyncGenerator<readonly Row[]> {
-  for (const bounds of ranges) yield* rowsOf(bounds);
+  for (const { spans, ...bounds } of ranges)
+    for await (const rows of rowsOf(bounds))
+      yield spans === undefined ? rows : rows.filter(({ key }) => spans.has(key) || isErasureKey(key));
 }
 
 export function intervalMs(text: string): number {

@@ -6,8 +6,8 @@ import { reconcile, type Comparison, type Tally } from '../../backup/reconcile.t
 import { pauseNote } from '../../backup/restore-pause.ts';
 import { join, keyOf, type Bounds, type Pair, type Row, type Rows } from '../../backup/rows.ts';
 import { pickMoment } from '../../backup/stream/pick.ts';
-import { DtpError } from '../../index.ts';
-import { decodeKey } from '../../keys/keys.ts';
+import { DtpError, type Database } from '../../index.ts';
+import { decodeKey, type EncodedKey } from '../../keys/keys.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { isLedgerKey } from '../../formats/ledger/rows.ts';
 import { isSpaceRow } from '../../formats/space-record.ts';
@@ -24,12 +24,14 @@ import { isOutputTaken } from '../output/output.ts';
 import { withProgress, type Show } from '../output/progress.ts';
 import { hintAtOthers } from '../data/prefix-hints.ts';
 import { withRangeOptions, type RangeOptions } from '../data/ranges.ts';
+import { checkTenantOptions, formatTenant, requireDefinitions } from '../data/tenants.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { formatTypedJson } from '../data/typed-json.ts';
-import { atOption, runOption, boundsOf, rowsOfAll } from './arguments.ts';
+import { atOption, runOption, boundsOf, boundsOfTenant, rowsOfAll } from './arguments.ts';
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
 import { endpointOption, targetAt } from './location.ts';
 import { pauseWork, workIn } from './pause-keys.ts';
+import { checkChanges, erasureOf, skippedNote, withoutErased } from './restore-tenants.ts';
 import { tableBoundsOf } from './table-bounds.ts';
 
 interface Options extends ConnectionOptions, DefinitionsOptions, RangeOptions {
@@ -43,6 +45,9 @@ interface Options extends ConnectionOptions, DefinitionsOptions, RangeOptions {
 }
 
 interface Job {
+  readonly db: Database;
+  /** The erased tenants whose rows were left out. */
+  readonly skipped: Set<EncodedKey>;
   readonly cluster: RawCluster;
   /** A snapshot taken when the command started. Keys written after it are not changed. */
   readonly now: RawSnapshot;
@@ -60,7 +65,8 @@ By default, only missing keys are restored. Concurrent writes are never overwrit
 Examples:
   dtp restore-keys --prefix order --at 2m --dry-run                           as of two minutes ago, without a backup
   dtp restore-keys backups/hourly --prefix '["order",17]'
-  dtp restore-keys backups/monday --prefix price --overwrite --delete-new     match the backup exactly`;
+  dtp restore-keys backups/monday --prefix price --overwrite --delete-new     match the backup exactly
+  dtp restore-keys --tenant org:acme --at 2m --overwrite --delete-new --definitions app.mjs`;
 
 const actions: Partial<Record<Comparison, string>> = { missing: 'put back', different: 'overwrite', extra: 'delete' };
 const valueLengthMax = 60;
@@ -87,21 +93,27 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
       .addOption(endpointOption())
       .addHelpText('after', help),
   ).action(async (directory: string | undefined, options: Options) => {
-    const bounds = boundsOf(options);
+    const definitions = await definitionsOf(options);
+    const bounds = boundsOf(options, definitions);
     if (bounds === null)
       throw new InputError(
-        'specify the keys: --space NAME, --prefix KEY, --starts-with TEXT, or --prefix "[]" for all',
+        'specify the keys: --space NAME, --tenant NAME:ID, --prefix KEY, --starts-with TEXT, or --prefix "[]" for all',
         'usage',
       );
     if ((directory ?? options.at) === undefined)
       throw new InputError('specify a backup, or a recent time: --at 2m', 'usage');
-    const definitions = await definitionsOf(options);
+    if (options.dryRun !== true) requireDefinitions(options, definitions);
+    const skipped = new Set<EncodedKey>();
     const backup = directory === undefined ? null : await pickRange(directory, bounds, options, terminal);
     const tally = await withCluster(options, terminal, (plain, show, db) =>
-      plain.during({}, (now) => {
+      plain.during({ within: boundsOfTenant(options) }, async (now) => {
+        await checkTenantOptions(db, options, definitions);
+
         const cluster = plain.replacingNewerRows();
         const defined = definitions && new DefinedRows(db, cluster, definitions);
         const job = {
+          db,
+          skipped,
           cluster,
           now,
           bounds,
@@ -123,6 +135,7 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
     );
     const time = backup?.manifest.time ?? timeOf(options.at as number | Date).toISOString();
     const { dryRun = false, overwrite = false, deleteNew = false, json = false } = options;
+    if (skipped.size > 0) terminal.note(json ? JSON.stringify({ note: skippedNote(skipped) }) : skippedNote(skipped));
     terminal.out(
       json ? JSON.stringify({ time, dryRun, overwrite, deleteNew, ...tally }) : inWords(time, tally, options),
     );
@@ -151,7 +164,7 @@ async function pickRange(
 
 function fromHistory(job: Job): Promise<Tally> {
   return job.cluster
-    .during({ at: job.options.at }, (past) => restoreRows(past, past.at, job))
+    .during({ at: job.options.at, within: boundsOfTenant(job.options) }, (past) => restoreRows(past, past.at, job))
     .catch((error: unknown) => {
       if (!(error instanceof DtpError) || error.code !== 'history-gone') throw error;
       throw new DtpError(error.code, error.message, {
@@ -170,7 +183,7 @@ async function fromBackup(backup: Backup, job: Job): Promise<Tally> {
 async function restoreRows(
   source: Backup | RawSnapshot,
   at: number,
-  { cluster, now, bounds, options, terminal, show, bypassed, defined }: Job,
+  { db, skipped, cluster, now, bounds, options, terminal, show, bypassed, defined }: Job,
 ): Promise<Tally> {
   const { dryRun = false, overwrite = false, deleteNew = false, json = false } = options;
   const repairs: Comparison[] = [
@@ -188,31 +201,47 @@ async function restoreRows(
     // Apply backpressure so that output does not pile up in memory. A dry run is useless once the reader has gone.
     if (dryRun && !(await isOutputTaken())) process.exit();
   };
+  const note = (text: string): void => terminal.note(json ? JSON.stringify({ note: text }) : text);
   const work = await workIn(options.pauseWork === true && !dryRun ? bounds : [], (each) => source.rows(each));
-  await pauseWork(cluster, work, overwrite);
-  if (work.size > 0) terminal.note(json ? JSON.stringify({ paused: work.size }) : pauseNote(work.size));
   const rowsOf = (from: Backup | RawSnapshot): Rows =>
     restorable(
       rowsOfAll(bounds, (each) => from.rows(each)),
       (key) => work.has(key) || defined?.maintains(key) === true,
     );
-  const joined = join(rowsOf(source), rowsOf(now));
-  const pairs = defined?.allAligned(joined) ?? joined;
-  if (dryRun) return reconcile(cluster, pairs, { now: now.at, repairs: [], onKey, onProgress });
+  const pairs = (): AsyncIterable<Pair[]> => {
+    const joined = withoutErased(join(rowsOf(source), rowsOf(now)), skipped);
+    return defined?.allAligned(joined) ?? joined;
+  };
+  const erasure = options.tenant && (await erasureOf(options.tenant, source, now));
+  const listed = dryRun && (await reconcile(cluster, pairs(), { now: now.at, repairs: [], onKey, onProgress }));
+  const { changes, hasHandovers } =
+    defined !== undefined && defined.definitions.tenants.size > 0
+      ? await checkChanges(pairs(), { db, cluster, source, defined, show, now: now.at, repairs })
+      : { changes: 0, hasHandovers: false };
+  if (listed) {
+    if (erasure !== undefined && listed.missing > 0) note('The tenant is erased, and a real run lifts the erasure.');
+    return listed;
+  }
+  await pauseWork(cluster, work, overwrite);
+  if (work.size > 0) terminal.note(json ? JSON.stringify({ paused: work.size }) : pauseNote(work.size));
   // Print the exact version: on a second run, "2m" or the newest backup may be later than the mistake.
   const howToResume =
     'resume with --at ' +
     `${at}${'manifest' in source ? '' : ' while that time is in the history window, or from a backup'}`;
   terminal.note(json ? JSON.stringify({ instant: at }) : `If this command is interrupted, ${howToResume}.`);
   try {
-    const tally = await reconcile(cluster, pairs, {
-      now: now.at,
-      repairs,
-      onKey,
-      onProgress,
-      writeBatch: defined?.writeBatch,
-    });
-    return { ...tally, overtaken: tally.overtaken + ((await defined?.finish()) ?? 0) };
+    if (
+      erasure !== undefined &&
+      changes > 0 &&
+      (await cluster.commit([{ key: erasure.key, value: null, seen: erasure.version }]))
+    )
+      note('The erasure is lifted.');
+    const write = (some: readonly Comparison[]): Promise<Tally> =>
+      reconcile(cluster, pairs(), { now: now.at, repairs: some, onKey, onProgress, writeBatch: defined?.writeBatch });
+    // Any number of rows may have been created again under other keys, with the same unique values.
+    const deletions = hasHandovers && deleteNew ? await write(['extra']) : undefined;
+    const tally = await write(deletions === undefined ? repairs : repairs.filter((each) => each !== 'extra'));
+    return { ...tally, overtaken: tally.overtaken + (deletions?.overtaken ?? 0) + ((await defined?.finish()) ?? 0) };
   } catch (error) {
     if (!(error instanceof DtpError) || !['space-outdated', 'value-invalid'].includes(error.code))
       partlyDone(error, howToResume);
@@ -263,8 +292,9 @@ function isNothing(tally: Tally): boolean {
 function inWords(
   time: string,
   tally: Tally,
-  { dryRun = false, overwrite = false, deleteNew = false }: Options,
+  { dryRun = false, overwrite = false, deleteNew = false, tenant }: Options,
 ): string {
+  if (isNothing(tally) && tenant !== undefined) return `${formatTenant(tenant[0])} had no such rows at ${time}.`;
   if (isNothing(tally))
     return (
       `There was no such key at ${time}. --prefix matches whole key parts; --starts-with matches the beginning ` +

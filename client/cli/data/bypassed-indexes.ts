@@ -1,6 +1,6 @@
 /** Index functions exist only in the application. A command finds the indexes that its `--definitions` lack, and says so. */
 import { featurePrefix, type Database, type Key } from '../../index.ts';
-import type { Definitions } from '../../layers/definitions.ts';
+import { tenantSpaceNameOf, type Definitions } from '../../layers/definitions.ts';
 import { newestVersionOf, recordIfAny, requireWritable } from '../../layers/versions/newest-version.ts';
 import { routerOf } from '../../router-of.ts';
 import { InputError } from '../exit-codes.ts';
@@ -14,6 +14,8 @@ const timeoutMs = 2_000;
 /** Collects the spaces of the keys that a command changes. */
 export class BypassedIndexes {
   readonly #spaces = new Set<string>();
+  /** By first part: the spaces of the keys if that is the name of tenants. */
+  readonly #inTenants = new Map<string, Set<string>>();
   readonly #definitions: Definitions | undefined;
 
   constructor(keys: readonly Key[] = [], definitions?: Definitions) {
@@ -24,13 +26,20 @@ export class BypassedIndexes {
   /** A plain string is skipped: each would count as a space of its own. */
   add(key: Key): void {
     const [name] = typeof key === 'string' ? [] : key.flat();
-    if (typeof name === 'string' && this.#spaces.size < spacesMax) this.#spaces.add(name);
+    if (typeof name !== 'string' || this.#spaces.size >= spacesMax) return;
+    this.#spaces.add(name);
+    const spaces = this.#inTenants.get(name) ?? new Set<string>();
+    // One more than are defined is enough for a refusal.
+    if (spaces.size <= (this.#definitions?.tenants.get(name)?.size ?? 0))
+      this.#inTenants.set(name, spaces.add(tenantSpaceNameOf(key) ?? name));
   }
 
   /** Nodes would refuse these writes too, but only after those to other spaces. */
   async refuseVersionsInForce(router: ReturnType<typeof routerOf>): Promise<void> {
     const check = async (space: string): Promise<void> => {
       const record = await recordIfAny(router, space);
+      if (record?.isTenant === true || this.#definitions?.tenants.has(space) === true)
+        for (const inTenants of this.#inTenants.get(space) ?? []) await check(this.#requireExported(inTenants));
       if (record === undefined || record.version === 0) return;
       const definition = this.#definitions?.spaces.get(space);
       if (definition?.versioning !== undefined) return requireWritable(definition, record);
@@ -42,6 +51,12 @@ export class BypassedIndexes {
       this.#spaces.clear();
       throw error;
     });
+  }
+
+  #requireExported(space: string): string {
+    if (this.#definitions?.spaces.has(space) === true) return space;
+    const advice = this.#definitions === undefined ? 'Add --definitions MODULE.' : 'Export its current definition.';
+    throw new InputError(`the space ${JSON.stringify(space)} is in tenants; nothing was written. ${advice}`, 'refused');
   }
 
   /** For values without a schema version. Nodes take them until a version is in force. Never rejects. */
@@ -78,6 +93,6 @@ export class BypassedIndexes {
         `Until you run dtp reindex or the application calls db.reindex for that space, ${effect}.`;
       terminal.note(isJson === true ? JSON.stringify({ warning }) : escapeControls(warning));
     };
-    await Promise.allSettled([...this.#spaces].map(check));
+    await Promise.allSettled([...this.#spaces].filter((space) => !this.#definitions?.tenants.has(space)).map(check));
   }
 }

@@ -10,6 +10,7 @@ import { hintAtOthers } from './prefix-hints.ts';
 import type { Range, RangeOptions } from './ranges.ts';
 import { machineReadable, type Terminal } from '../output/terminal.ts';
 import { causeOf } from '../../partial-work.ts';
+import { checkTenantOptions } from './tenants.ts';
 
 export interface DeleteOptions extends ConnectionOptions, DefinitionsOptions, RangeOptions {
   readonly dryRun?: boolean;
@@ -34,6 +35,7 @@ export async function deleteRange(
     );
   }
   await withDatabase(options, async (db) => {
+    await checkTenantOptions(db, options, definitions);
     const bounds = Object.values<Key>(range).map((key) => (typeof key === 'string' ? [key] : key));
     await definitions?.addTables(db, bounds);
     const selector = rangeIn(definitions, range);

@@ -6,8 +6,8 @@ import { withConnectionOptions, withDatabase } from '../connection.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { formatDate } from '../../text/dates.ts';
 import { keyIn, readingPurpose, definitionsOf, withDefinitionsOption, type DefinitionsOptions } from '../definitions.ts';
-import { rowVersionOf, spaceNameOf } from '../../layers/definitions.ts';
-import { newestVersionOf } from '../../layers/versions/newest-version.ts';
+import { rowVersionOf } from '../../layers/definitions.ts';
+import { newestVersionOf, recordNameOf } from '../../layers/versions/newest-version.ts';
 import { routerOf } from '../../router-of.ts';
 import { schemaVersionFields } from './ranges.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
@@ -118,7 +118,7 @@ async function entriesOf(keys: readonly Key[], options: GetOptions, terminal: Te
 
 /** Whoever edits such a value and writes it back would mix two forms. */
 async function noteIfOlder(db: Database, key: Key, entry: object | undefined, terminal: Terminal): Promise<void> {
-  const space = typeof key === 'string' ? undefined : spaceNameOf(key);
+  const space = typeof key === 'string' ? undefined : await recordNameOf(routerOf(db), key);
   if (entry === undefined || space === undefined) return;
   const [{ version }, newest] = [rowVersionOf(entry), await newestVersionOf(routerOf(db), space)];
   if (version < newest) terminal.note(`${formatKey(key)} has schema version ${version} of ${newest}; --definitions shows it converted`);

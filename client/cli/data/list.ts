@@ -15,13 +15,14 @@ import { hintAtOthers } from './prefix-hints.ts';
 import type { RangeOptions } from './ranges.ts';
 import { machineReadable, type Terminal } from '../output/terminal.ts';
 import { instantHelp, parseInstant, staleOption } from './times.ts';
+import { checkTenantOptions } from './tenants.ts';
 
-interface CountOptions extends ConnectionOptions, RangeOptions {
+interface CountOptions extends ConnectionOptions, DefinitionsOptions, RangeOptions {
   readonly at?: ReadTimestamp;
   readonly stale?: number;
 }
 
-interface ListOptions extends CountOptions, DefinitionsOptions {
+interface ListOptions extends CountOptions {
   readonly limit?: number;
   readonly reverse?: boolean;
   readonly keysOnly?: boolean;
@@ -36,6 +37,7 @@ Examples:
   dtp list '[["order","bob"]]' --reverse --limit 20
                                       the last twenty keys of a family
   dtp list --space order              plain keys and families
+  dtp list --tenant org:acme          the rows of one tenant
   dtp list --starts-with '[["order"]]'
                                       all families that start with these parts
   dtp list --starts-with user:        user:1, user:2, ...
@@ -61,9 +63,11 @@ export function registerList(program: Command, terminal: Terminal): void {
     .addHelpText('after', help);
   withConnectionOptions(withDefinitionsOption(list, readingPurpose)).action(
     async (word: string | undefined, options: ListOptions) => {
-      const selector = rangeIn(await definitionsOf(options), selectorOf(options, word));
+      const definitions = await definitionsOf(options);
+      const selector = rangeIn(definitions, selectorOf(options, word));
       const { at, stale: staleMs, limit, reverse, keysOnly, cursor, json, prefix = word } = options;
       await withDatabase(options, async (db) => {
+        await checkTenantOptions(db, options, definitions);
         const rows = await print(
           db.list(selector, { at, staleMs, limit, reverse, keysOnly, cursor }),
           options,
@@ -78,9 +82,12 @@ export function registerList(program: Command, terminal: Terminal): void {
   const count = rangeCommand('count')
     .summary('count a range of keys')
     .description('Count the keys that dtp list would show.');
+  withDefinitionsOption(count, 'a module that exports the space, to count it in all tenants');
   withConnectionOptions(count).action(async (word: string | undefined, options: CountOptions) => {
-    const selector = selectorOf(options, word) ?? [];
+    const definitions = await definitionsOf(options);
+    const selector = rangeIn(definitions, selectorOf(options, word));
     await withDatabase(options, async (db) => {
+      await checkTenantOptions(db, options, definitions);
       const keys = await db.count(selector, { at: options.at, staleMs: options.stale });
       terminal.out(options.json === true ? machineReadable({ count: keys }) : String(keys));
       if (options.json !== true && !options.stale)

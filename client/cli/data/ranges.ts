@@ -1,14 +1,15 @@
 /** The range options and row formats that the range commands share. */
 import { inspect } from 'node:util';
 import { Option, type Command } from 'commander';
-import type { Key, Row } from '../../index.ts';
+import type { Key, Row, TenantSelector } from '../../index.ts';
 import { rowVersionOf, shownVersionOf, wholeSpaceNamed } from '../../layers/definitions.ts';
 import { formatDate } from '../../text/dates.ts';
 import { InputError } from '../exit-codes.ts';
 import { formatKey, parseKey } from './keys.ts';
 import type { Terminal } from '../output/terminal.ts';
+import { tenantOption, type TenantOptions } from './tenants.ts';
 
-export interface RangeOptions {
+export interface RangeOptions extends TenantOptions {
   readonly space?: string;
   readonly prefix?: string | undefined;
   readonly startsWith?: string;
@@ -28,6 +29,7 @@ export function withRangeOptions(command: Command): Command {
         'startsWith',
       ]),
     )
+    .addOption(tenantOption('the rows of one tenant').conflicts(['prefix', 'startsWith']))
     .option('--prefix <key>', prefixHelp)
     .option('--starts-with <key>', 'like --prefix, but the last part may be incomplete')
     .option('--start <key>', 'keys from this one, inclusive')
@@ -38,20 +40,30 @@ export function withRangeOptions(command: Command): Command {
 export function selectorOf(options: RangeOptions, word?: string): Range | undefined {
   if (word !== undefined && options.prefix !== undefined)
     throw new InputError('give the prefix either as an argument or with --prefix, not both', 'usage');
-  const { space, prefix = word, startsWith, start, end } = options;
+  const { tenant, space, prefix = word, startsWith, start, end } = options;
   if (space !== undefined && word !== undefined)
     throw new InputError('give either a prefix or --space, not both', 'usage');
+  if (tenant !== undefined && word !== undefined)
+    throw new InputError('give either a prefix or --tenant, not both', 'usage');
   // An unset shell variable gives an empty name.
   if (space === '' || /^\s*\[/.test(space ?? ''))
     throw new InputError('--space takes the name of a space, such as order', 'usage');
   const named = Object.entries({ prefix, startsWith, start, end }).flatMap(([name, text]) =>
     text === undefined ? [] : [[name, parseKey(text)] as const],
   );
+  if (tenant !== undefined)
+    return { prefix: space === undefined ? tenant : spaceIn(tenant, space), ...Object.fromEntries(named) };
   if (space !== undefined) return { prefix: wholeSpaceNamed(parseKey(space) as string), ...Object.fromEntries(named) };
   const range: Range = Object.fromEntries(named);
   // The second condition changes nothing, but turns off the client's warning of longer families. Commands have their own.
   if (named.length === 1 && isFamily(range.prefix)) return { prefix: range.prefix, startsWith: range.prefix };
   return named.length === 0 ? undefined : range;
+}
+
+/** Takes `ticket` and `org/ticket` alike. */
+function spaceIn([family]: TenantSelector, word: string): Key {
+  const name = parseKey(word) as string;
+  return [family, name.startsWith(`${family[0]}/`) ? name.slice(family[0].length + 1) : name];
 }
 
 export function isFamily(key: Key | undefined): key is Key {

@@ -7,8 +7,9 @@ import { withProgress } from '../output/progress.ts';
 import { machineReadable, size, table, type Terminal } from '../output/terminal.ts';
 import { wholeNumber } from '../whole-number.ts';
 import { formatKey } from './keys.ts';
+import { checkTenantOptions, formatTenant, tenantOption, type TenantOptions } from './tenants.ts';
 
-interface Options extends ConnectionOptions {
+interface Options extends ConnectionOptions, TenantOptions {
   readonly space?: string;
   readonly top?: number;
 }
@@ -24,17 +25,19 @@ Examples:
 export function registerUsage(program: Command, terminal: Terminal): void {
   const command = program
     .command('usage')
-    .summary('show keys and bytes by space, index and family')
-    .description('Count keys and bytes by space, index, queue and workflow, and find the largest families.')
+    .summary('show keys and bytes by space, index, family and tenant')
+    .description('Count keys and bytes by space, index, queue and workflow, and find the largest families and tenants.')
     .option('--space <name>', 'only this space and its indexes')
+    .addOption(tenantOption('only this tenant'))
     .option('--top <n>', 'how many of the largest to show in each table (default: 20)', wholeNumber)
     .addHelpText('after', help);
   withConnectionOptions(command).action(async (options: Options) => {
-    const { space, top = 20 } = options;
+    const { space, tenant, top = 20 } = options;
     const usage = await withDatabase(options, (db) =>
-      withProgress(terminal, options, (show) => {
+      withProgress(terminal, options, async (show) => {
+        await checkTenantOptions(db, { tenant });
         const onProgress = ({ keys }: Size): void => show({ what: 'reading', done: keys, total: null, unit: 'keys' });
-        return db.usage({ space, families: Math.min(top, 1_000), onProgress });
+        return db.usage({ space, tenant, families: Math.min(top, 1_000), onProgress });
       }),
     );
     terminal.out(options.json === true ? machineReadable(usage) : describe(usage, top, terminal).join('\n'));
@@ -53,6 +56,7 @@ function describe(usage: Usage, top: number, terminal: Terminal): string[] {
     ...section('space', usage.spaces, ({ space }) => space),
     ...section('index', usage.indexes, ({ space, index }) => `${space} by ${index}`),
     ...section('feature', usage.features, ({ feature, name }) => `${feature} ${name}`.trim()),
+    ...section('largest tenants', usage.tenants, ({ tenant }) => formatTenant(tenant)),
     ...section('largest families', usage.families, ({ family }) => formatKey([family])),
     ...(usage.other.keys > 0 ? [`Other keys: ${amount(usage.other)}`] : []),
     `Total${usage.isComplete ? '' : ' of what this user may read'}: ${amount(usage)}`,

@@ -25,6 +25,7 @@ import {
 import { hintAtOthers } from './prefix-hints.ts';
 import { machineReadable, type Terminal } from '../output/terminal.ts';
 import { instantHelp, parseInstant } from './times.ts';
+import { checkTenantOptions } from './tenants.ts';
 
 interface WatchOptions extends ConnectionOptions, DefinitionsOptions, RangeOptions {
   readonly from?: string | ReadTimestamp;
@@ -55,10 +56,12 @@ export function registerWatch(program: Command, terminal: Terminal): void {
     .addHelpText('after', help);
   withConnectionOptions(withDefinitionsOption(command, readingPurpose)).action(
     async (word: string | undefined, options: WatchOptions) => {
-      const selector = rangeIn(await definitionsOf(options), selectorOf(options, word));
+      const definitions = await definitionsOf(options);
+      const selector = rangeIn(definitions, selectorOf(options, word));
       const { from, keysOnly, partitions } = options;
       const timeoutMs = command.getOptionValueSource('timeout') === 'default' ? undefined : options.timeout;
       await withDatabase(options, async (db) => {
+        await checkTenantOptions(db, options, definitions);
         const watch = db.watch(selector, { from, keysOnly, partitions, timeoutMs });
         await watch.ready;
         if (options.json !== true)

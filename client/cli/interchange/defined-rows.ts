@@ -3,14 +3,15 @@ import { isDeepStrictEqual } from 'node:util';
 import type { RawCluster } from '../../backup/cluster.ts';
 import { isSameValue, keyOf, type Pair, type Row } from '../../backup/rows.ts';
 import { writeAsTheyAre } from '../../backup/writer.ts';
-import { isIndexKey, spaceIdOfKey, spaceNameOfId } from '../../formats/space-record.ts';
+import { spaceNameOfId } from '../../formats/space-record.ts';
+import { spaceIdOfIndex } from '../../formats/tenant-keys.ts';
 import { DtpError, type Database, type Key } from '../../index.ts';
 import { decodeKey, type EncodedKey } from '../../keys/keys.ts';
 import { spaceOf } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import { untilDeadline } from '../../layers/calls/writes.ts';
 import type { Definitions } from '../../layers/definitions.ts';
-import { inHalves } from '../../ranges/steps.ts';
+import { inHalves, inSlices } from '../../ranges/steps.ts';
 import type { Put } from '../../transaction/batch-call.ts';
 import { isTupleKey } from '../../wire/placement/tuple-keys.ts';
 import { dueMsOf } from '../../wire/values/expiry.ts';
@@ -20,6 +21,8 @@ import { DeletedFunctions, inCurrentVersion } from './conversion.ts';
 
 /** Bounds the memory of the rows that wait for a unique value. */
 const postponedMax = 1_000;
+/** A few rows with many entries must not slow down all others. */
+const stepRowsMin = 100;
 
 export class DefinedRows {
   readonly definitions: Definitions;
@@ -28,6 +31,8 @@ export class DefinedRows {
   readonly #cluster: RawCluster;
   /** Each needs a unique value that a later row may give up. */
   readonly #postponed: Put[] = [];
+  /** Index entries count for the limits of a transaction, and a step that exceeds them wastes its reads. */
+  #stepRows = Infinity;
 
   constructor(db: Database, cluster: RawCluster, definitions: Definitions) {
     this.#cluster = cluster;
@@ -44,7 +49,7 @@ export class DefinedRows {
 
   /** Whether the key belongs to an index of an exported space. The writes of its rows keep such keys up to date. */
   maintains(key: EncodedKey): boolean {
-    const id = isIndexKey(key) ? spaceIdOfKey(key) : undefined;
+    const id = spaceIdOfIndex(key);
     return id !== undefined && this.definitions.spaces.has(spaceNameOfId(id));
   }
 
@@ -84,7 +89,7 @@ export class DefinedRows {
   }
 
   /** Resolves to the number of rows that another client has changed first. Call `finish` after the last batch. */
-  readonly writeBatch = async (puts: readonly Put[]): Promise<number> => {
+  readonly writeBatch = async (puts: readonly Put[], stepRows = this.#stepRows): Promise<number> => {
     const [defined, others]: [Put[], Put[]] = [[], []];
     for (const put of puts) {
       const key = this.keyOf(put.key);
@@ -96,11 +101,14 @@ export class DefinedRows {
       try {
         overtaken += await this.#commit(some);
       } catch (error) {
+        if (error instanceof DtpError && error.code === 'transaction-too-large')
+          this.#stepRows = Math.min(this.#stepRows, Math.ceil(some.length / 2));
         if (!isViolation(error) || some.length > 1) throw error;
         if (this.#postponed.push(...some) > postponedMax) stopped(error);
       }
     };
-    await inHalves(defined, step, ['transaction-too-large', 'unique-violation']);
+    for (const some of inSlices(defined, Math.max(stepRowsMin, stepRows)))
+      await inHalves(some, step, ['transaction-too-large', 'unique-violation']);
     return overtaken;
   };
 
@@ -109,7 +117,7 @@ export class DefinedRows {
     let overtaken = 0;
     while (this.#postponed.length > 0) {
       const puts = this.#postponed.splice(0).reverse();
-      overtaken += await this.writeBatch(puts);
+      overtaken += await this.writeBatch(puts, puts.length);
       // Without progress, this reports the violation.
       if (this.#postponed.length === puts.length)
         overtaken += await this.#commit(this.#postponed.splice(0, 1)).catch(stopped);

@@ -2,11 +2,12 @@
 import { lstatSync } from 'node:fs';
 import type { Command } from 'commander';
 import { allKeys, type Row } from '../../backup/rows.ts';
+import { isTenantInternal } from '../../formats/tenant-keys.ts';
 import { decodeKey } from '../../keys/keys.ts';
 import type { Definitions } from '../../layers/definitions.ts';
 import { isFeatureKey } from '../../wire/placement/feature-range.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
-import { atOption, boundsOf, rowsOfAll } from '../backup/arguments.ts';
+import { atOption, boundsOf, boundsOfTenant, rowsOfAll } from '../backup/arguments.ts';
 import { counted, withBulkOptions, withCluster } from '../backup/bulk.ts';
 import { fileFault } from '../../backup/disk-folder.ts';
 import { writeAtomically } from '../backup/files.ts';
@@ -16,6 +17,7 @@ import { InputError } from '../exit-codes.ts';
 import { isOutputTaken } from '../output/output.ts';
 import { hintAtOthers } from '../data/prefix-hints.ts';
 import { withRangeOptions, type RangeOptions } from '../data/ranges.ts';
+import { checkTenantOptions } from '../data/tenants.ts';
 import type { Terminal } from '../output/terminal.ts';
 import type { CsvStyle } from './csv-write.ts';
 import { DeletedFunctions, inCurrentVersion } from './conversion.ts';
@@ -31,6 +33,7 @@ interface Options extends ConnectionOptions, DefinitionsOptions, RangeOptions, C
 const help = `
 Examples:
   dtp export | gzip > all.jsonl.gz
+  dtp export acme.jsonl --tenant org:acme
   dtp export orders.csv --space order
   dtp export orders.csv --space order --separator ";" --decimal comma`;
 
@@ -49,17 +52,18 @@ export function registerExport(program: Command, terminal: Terminal): void {
       .option('--overwrite', 'replace the file if it exists')
       .addHelpText('after', help),
   ).action(async (file: string, options: Options) => {
-    const bounds = boundsOf(options) ?? [allKeys];
     if (file !== '-') checkFree(file, options);
     const definitions = await definitionsOf(options);
+    const bounds = boundsOf(options, definitions) ?? [allKeys];
     await withCluster(options, terminal, (cluster, show, db) =>
-      cluster.during({ at: options.at }, async (instant) => {
+      cluster.during({ at: options.at, within: boundsOfTenant(options) }, async (instant) => {
+        await checkTenantOptions(db, options, definitions);
         let keys = 0;
         const deleted = new DeletedFunctions(db);
         async function* read(): AsyncGenerator<Entry[]> {
           keys = 0;
           for await (const page of rowsOfAll(bounds, (each) => instant.rows(each))) {
-            const rows = page.filter(({ key }) => !isFeatureKey(key));
+            const rows = page.filter(({ key }) => !isFeatureKey(key) && !isTenantInternal(key));
             show({ what: 'exporting', done: (keys += rows.length), total: null, unit: 'keys' });
             yield (definitions === undefined ? rows : await converted(rows, definitions, deleted)).map(entryOf);
           }

@@ -5,6 +5,7 @@ import type { RawCluster } from '../../backup/cluster.ts';
 import { reconcile, type ReconcileOptions, type Tally } from '../../backup/reconcile.ts';
 import type { Pair, Row } from '../../backup/rows.ts';
 import { Sorter } from '../../backup/sorter.ts';
+import type { Database } from '../../index.ts';
 import { decodeKey } from '../../keys/keys.ts';
 import type { Definitions } from '../../layers/definitions.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
@@ -18,6 +19,7 @@ import { InputError } from '../exit-codes.ts';
 import { escapeControls } from '../../text/escape-controls.ts';
 import { BypassedIndexes } from '../data/bypassed-indexes.ts';
 import { formatKey } from '../data/keys.ts';
+import { formatTenant, requireDefinitions, type TenantOptions } from '../data/tenants.ts';
 import type { Show } from '../output/progress.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { formatTypedJson } from '../data/typed-json.ts';
@@ -26,12 +28,15 @@ import { CsvReader, type CsvOptions } from './csv-read.ts';
 import { DefinedRows } from './defined-rows.ts';
 import { differsOnlyInOrder, entryOf } from './entry.ts';
 import { formatByName, type Format } from './format.ts';
-import { RecordEncoder, UniqueValues } from './import-checks.ts';
+import { RecordEncoder } from './import-checks.ts';
+import { refuseErased, selectionOf } from './import-tenants.ts';
 import { readJsonLines, type JsonReadOptions } from './json-lines.ts';
 import { KeyChanges } from './key-changes.ts';
 import { errorAt, headOf, type TextFile } from './text-file.ts';
+import { UniqueValues } from './unique-values.ts';
 
-export interface ImportOptions extends ConnectionOptions, DefinitionsOptions, CsvOptions, JsonReadOptions {
+export interface ImportOptions
+  extends ConnectionOptions, DefinitionsOptions, TenantOptions, CsvOptions, JsonReadOptions {
   readonly schemaVersion?: number;
   readonly format?: Format;
   readonly encoding?: string;
@@ -76,6 +81,7 @@ export function runImport(
   terminal: Terminal,
 ): Promise<void> {
   const { dryRun = false, overwrite = false, json = false } = options;
+  requireDefinitions(options, definitions);
   return withCluster(options, terminal, async (cluster, show, db) => {
     const bypassed = new BypassedIndexes([], definitions);
     const defined = definitions && new DefinedRows(db, cluster, definitions);
@@ -93,7 +99,7 @@ export function runImport(
     const loaded = options.bulk === true ? await importInBulk(cluster, content, { dryRun, show, onNote }) : null;
     const { missing, different, same, expired, overtaken } =
       loaded ??
-      (await write(cluster, content, options, show, bypassed, defined).finally(() =>
+      (await write(db, cluster, content, options, show, bypassed, defined).finally(() =>
         bypassed.warn(db, 'write', json, terminal),
       ));
     if (!content.hasSchemaVersions) await bypassed.warnOfNewerRows(db, json, terminal);
@@ -152,7 +158,8 @@ async function read(
   show: Show,
 ): Promise<Content> {
   const encoder = defined && new RecordEncoder(defined.definitions, given);
-  const options = { ...given, encode: encoder?.encode };
+  const { has, ...selection } = selectionOf({ ...given, encode: encoder?.encode });
+  const options = { ...given, ...selection };
   const scratch = makeScratch('dtp-import-');
   const file = await fileOf(source, scratch, options, show);
   const format = await formatOf(file, source, options);
@@ -173,16 +180,23 @@ async function read(
   const first: Row[] = [];
   let keys = 0;
   let hasSchemaVersions = false;
-  for await (const rows of csv?.rows() ?? readJsonLines(file, options, keyChanges)) {
+  let skipped = 0;
+  for await (const all of csv?.rows() ?? readJsonLines(file, options, keyChanges)) {
+    const rows = all.filter(({ key }) => has(key));
+    skipped += all.length - rows.length;
     first.push(...rows.slice(0, shownRowsMax - first.length));
     keys += rows.length;
     hasSchemaVersions ||= rows.some(({ value }) => schemaVersionOf(value).version > 1);
     await sorter.add(rows);
   }
+  const tenant = given.tenant && formatTenant(given.tenant[0]);
+  if (tenant !== undefined && keys === 0 && skipped > 0)
+    throw new InputError(`${file.name} has no rows of ${tenant}; nothing was written`);
   for (const { key, version } of encoder?.oldest.values() ?? []) await defined?.deletedFunctions.refuse(key, version);
   const warnings = [
     ...(csv ?? keyChanges).warnings,
     ...(encoder?.warnings() ?? []),
+    ...(tenant !== undefined && skipped > 0 ? [`Skipped ${counted(skipped, 'record')} outside ${tenant}.`] : []),
     ...(keys === 0 ? [`${file.name} contains no records.`] : []),
   ];
   return { name: file.name, sorter, keys, first, types: csv?.types, warnings, hasSchemaVersions };
@@ -196,6 +210,7 @@ async function* pairsOf(cluster: RawCluster, { sorter, types }: Content): AsyncG
 }
 
 async function write(
+  db: Database,
   cluster: RawCluster,
   content: Content,
   options: ImportOptions,
@@ -205,11 +220,18 @@ async function write(
 ): Promise<Tally> {
   const { dryRun = false, overwrite = false, keepExisting = false } = options;
   const { at: now } = await cluster.origin();
-  const unique = defined && new UniqueValues(defined, content.name);
+  const unique =
+    defined &&
+    new UniqueValues(defined, {
+      nameOf: ({ version }) => `line ${version}`,
+      refusal: ({ version }, problem) =>
+        new InputError(`${content.name}, line ${version}: ${problem}; nothing was written.`, 'refused'),
+    });
   const changes: Pair[] = [];
   const pass = async (what: string, how: Pick<ReconcileOptions, 'repairs' | 'onKey'>): Promise<Tally> => {
     const onProgress = async (done: number): Promise<void> => {
       show({ what, done, total: content.keys, unit: 'keys' });
+      if (defined !== undefined) await refuseErased(db, defined.definitions, changes);
       await unique?.add(changes.splice(0));
     };
     const writeBatch = defined?.writeBatch;
@@ -246,6 +268,6 @@ async function write(
     );
   }
   await bypassed.refuseVersionsInForce(cluster.calls.router);
-  await unique?.check(cluster);
+  await unique?.check(db, cluster);
   return dryRun ? found : pass('importing', { repairs }).catch(partlyDone);
 }

@@ -5,6 +5,7 @@ import { withBulkOptions } from '../backup/bulk.ts';
 import { definitionsOf, withDefinitionsOption } from '../definitions.ts';
 import { InputError } from '../exit-codes.ts';
 import { parseKey } from '../data/keys.ts';
+import { tenantOption } from '../data/tenants.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { dateOrders } from './cell-dates.ts';
 import { cellTypes, type CellType } from './cells.ts';
@@ -19,6 +20,7 @@ ambiguous, the error names the option that resolves it. After an interruption, r
 Examples:
   dtp import orders.jsonl                                         a file from dtp export
   dtp import orders.jsonl --definitions app.mjs                   obey the application’s schemas and indexes
+  dtp import all.jsonl --tenant org:acme --definitions app.mjs    the rows of one tenant
   dtp import people.csv --key email --prefix person --dry-run     each row becomes an object under ["person", email]
   dtp import users.json --key _id --prefix user                   a file from mongoexport, or any JSON array
   dtp import survey.csv --key id --empty NA                       NA stands for a missing value
@@ -54,6 +56,7 @@ export function registerImport(program: Command, terminal: Terminal): void {
     .argument('<file>', 'the input file, or - for standard input')
     .option('--key <names>', 'the columns or fields that form the key; the whole record becomes the value', namesIn)
     .option('--prefix <key>', 'key parts to prepend to each key', parseKey)
+    .addOption(tenantOption('import only the rows of one tenant').conflicts('bulk'))
     .option('--dry-run', 'validate the file, show its first entries and count the changes')
     .option('--overwrite', 'replace existing values that differ from the file')
     .addOption(new Option('--keep-existing', 'keep existing values that differ from the file').conflicts('overwrite'))

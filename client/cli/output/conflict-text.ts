@@ -5,7 +5,7 @@ import { wrap, type Look } from './terminal.ts';
 
 const shownMax = 5;
 
-export function describeConflicts({ reruns, keys, spaces }: Conflicts, { columns }: Look): string[] {
+export function describeConflicts({ reruns, keys, spaces, tenants = [] }: Conflicts, { columns }: Look): string[] {
   if (reruns === 0) return [];
   const line = (title: string, items: readonly string[]): string[] =>
     items.length === 0 ? [] : [`${title}: ${items.slice(0, shownMax).join(', ')}`];
@@ -15,6 +15,10 @@ export function describeConflicts({ reruns, keys, spaces }: Conflicts, { columns
     ...line(
       'By space',
       spaces.map((each) => `${each.space} (${each.reruns})`),
+    ),
+    ...line(
+      'By tenant',
+      tenants.map((each) => `${each.tenant} (${each.reruns})`),
     ),
     ...line(
       'By key',

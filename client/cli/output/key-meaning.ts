@@ -1,4 +1,5 @@
 /** Names the internal rows of queues, sagas, workflows, indexes and participants by what they are for. */
+import { tenantMark } from '../../formats/tenant-keys.ts';
 import type { Key } from '../../index.ts';
 import { featureMark } from '../../wire/placement/feature-range.ts';
 import { formatKey } from '../data/keys.ts';
@@ -24,6 +25,11 @@ const meanings = new Map([
 /** An application's key is shown as it is. */
 export function describeKey(key: Key): string {
   const [family, ...rest] = typeof key === 'string' ? [key] : key;
+  if (Array.isArray(family) && rest[0] instanceof Uint8Array && Buffer.compare(rest[0], tenantMark) === 0) {
+    const [space, index, ...value] = rest.filter((part) => !(part instanceof Uint8Array)).map(String);
+    const meaning = space === undefined ? 'erasure mark' : `entry of ${space} by ${index} for ${value.join(' ')}`;
+    return `tenant ${formatKey(family)}: ${escapeControls(meaning)}`;
+  }
   if (!Array.isArray(family) || family[0] !== featureMark) return formatKey(key);
   const [, feature, name, kind = '', ...more] = family.map(String);
   const parts = rest.map(String);

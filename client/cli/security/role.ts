@@ -6,11 +6,14 @@ import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../
 import { parseKey } from '../data/keys.ts';
 import { InputError } from '../exit-codes.ts';
 import { machineReadable, table, type Terminal } from '../output/terminal.ts';
+import { parseTenant } from '../data/tenants.ts';
 
 interface SetOptions extends ConnectionOptions {
   readonly read?: readonly string[];
   readonly write?: readonly string[];
   readonly feature?: readonly string[];
+  readonly tenant?: readonly string[];
+  readonly readTenant?: readonly string[];
   readonly table?: readonly string[];
   readonly readTable?: readonly string[];
   readonly operate?: boolean;
@@ -23,6 +26,7 @@ shop:17. '[]' matches all keys, and '[["order"]]' matches all key families that 
 
 Examples:
   dtp role set shop --read shop --write shop --read prices
+  dtp role set acme --tenant org:acme
   dtp role set backup --operate --read '[]'`;
 
 function parseFeature(word: string): Prefix {
@@ -75,6 +79,8 @@ export function registerRole(program: Command, terminal: Terminal): void {
       'allow reading and writing its rows, such as queue:mails (repeatable)',
       collect,
     )
+    .option('--tenant <name:id>', 'allow reading and writing this tenant, such as org:acme (repeatable)', collect)
+    .option('--read-tenant <name:id>', 'allow only reading it (repeatable)', collect)
     .option('--table <name>', 'allow reading and writing this table of dtp gateway (repeatable)', collect)
     .option('--read-table <name>', 'allow only reading it (repeatable)', collect)
     .option('--operate', 'allow status, explain, verify, checkpoint and restart, which show keys but no values')
@@ -83,9 +89,23 @@ export function registerRole(program: Command, terminal: Terminal): void {
   withConnectionOptions(set).action(async (name: string, options: SetOptions) => {
     const { read = [], write = [], feature = [], table: tables = [], readTable = [], operate, admin } = options;
     const prefixes = (words: readonly string[]): Prefix[] => [...words.map(parsePrefix), ...feature.map(parseFeature)];
+    const [tenants, readTenants] = [
+      (options.tenant ?? []).map(parseTenant),
+      (options.readTenant ?? []).map(parseTenant),
+    ];
+    if (tenants.length + readTenants.length > 0 && (operate ?? admin) === true)
+      throw new InputError(
+        '--operate and --admin show the keys of all tenants; put them into a role without a tenant',
+        'usage',
+      );
     const rights = {
-      read: [...prefixes(read), ...[...tables, ...readTable].flatMap((each) => tableRights(each).read)],
-      write: [...prefixes(write), ...tables.flatMap((each) => tableRights(each).write)],
+      read: [
+        ...prefixes(read),
+        ...tenants,
+        ...readTenants,
+        ...[...tables, ...readTable].flatMap((each) => tableRights(each).read),
+      ],
+      write: [...prefixes(write), ...tenants, ...tables.flatMap((each) => tableRights(each).write)],
       operate,
       admin,
     };

@@ -21,9 +21,10 @@ function Tile({ name, value, level }: { name: string; value: number; level?: Lev
 
 const causesMax = 5;
 
-function Reruns({ reruns, keys, spaces }: Figures['conflicts']): VNode {
+function Reruns({ reruns, keys, spaces, tenants = [] }: Figures['conflicts']): VNode {
   const causes = [
     ...spaces.slice(0, causesMax).map((each) => ({ ...each, kind: 'space', name: each.space })),
+    ...tenants.slice(0, causesMax).map((each) => ({ ...each, kind: 'tenant', name: each.tenant })),
     ...keys.slice(0, causesMax).map((each) => ({ ...each, kind: 'key', name: each.key })),
   ];
   return (

@@ -4,6 +4,7 @@ import { stateKeyOf } from '../../keys/indexes.ts';
 import { definitionKey, tableList, type TableDefinition } from '../../layers/tables/definition.ts';
 import { setsExpiry, spaceOfTable } from '../../layers/tables/rows.ts';
 import type { Transaction } from '../../layers/transaction.ts';
+import { isNameOfTenants } from '../../layers/versions/newest-version.ts';
 import { routerOf } from '../../router-of.ts';
 import { ApiError, invalidParameter, validationError } from '../api-error.ts';
 import type { Context, Operation } from '../context.ts';
@@ -97,6 +98,8 @@ export const tableOperations: Record<string, Operation> = {
     const id = digits.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
     const table = defineTable(parseRequest(createRequest, body), id, Math.floor(environment.clock.wallMs()));
     refuseReserved(table.name);
+    if (await isNameOfTenants(routerOf(context.db), table.name, { ifForbidden: false }))
+      throw invalidParameter(`${table.name} is the name of tenants. Choose another name.`);
     const sizes = await measure(context, table);
     return commit(context, table.name, async (tx) => {
       if (await read(context, table.name, tx))

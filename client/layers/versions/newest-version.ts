@@ -1,17 +1,42 @@
 /** What the tools need from the record of a space. */
 import type { Router } from '../../connection/routing.ts';
 import type { SpaceRecord } from '../../formats/space-record.ts';
-import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
+import type { Key } from '../../keys/keys.ts';
+import { schemaVersionFor, spaceNameOf, tenantSpaceNameOf, type SpaceDefinition } from '../../keys/space.ts';
 import { deletedFunctions, requireCompatible, requireKept } from '../../schemas/compatibility.ts';
-import { readRecord } from '../../schemas/records.ts';
+import { readCopy, readRecord } from '../../schemas/records.ts';
 import { DtpError } from '../../wire/errors.ts';
+
+const meansNoRecord = (error: unknown): boolean =>
+  error instanceof DtpError && ['not-supported', 'invalid-argument'].includes(error.code);
 
 /** Undefined where no space has a version: below feature level 6, and for a name that is too long for a record. */
 export function recordIfAny(router: Router, space: string): Promise<SpaceRecord | undefined> {
   return readRecord(router, space).catch((error: unknown) => {
-    if (error instanceof DtpError && ['not-supported', 'invalid-argument'].includes(error.code)) return undefined;
+    if (meansNoRecord(error)) return undefined;
     throw error;
   });
+}
+
+/** Any replica group can answer, so the tools of a tenant work while other groups are down. */
+export async function isNameOfTenants(
+  router: Router,
+  name: string,
+  { ifForbidden }: { ifForbidden?: false } = {},
+): Promise<boolean> {
+  try {
+    return (await readCopy(router, name)).record.isTenant === true;
+  } catch (error) {
+    if (meansNoRecord(error) || (ifForbidden === false && error instanceof DtpError && error.code === 'not-allowed'))
+      return false;
+    throw error;
+  }
+}
+
+/** The name of the record that governs a row. */
+export async function recordNameOf(router: Router, key: Key): Promise<string | undefined> {
+  const [name, inTenant] = [spaceNameOf(key), tenantSpaceNameOf(key)];
+  return name !== undefined && inTenant !== undefined && (await isNameOfTenants(router, name)) ? inTenant : name;
 }
 
 /** The highest schema version that is in force or in a row; 0 for a space without versions. */

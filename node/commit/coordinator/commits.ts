@@ -50,7 +50,7 @@ const commitsPerClientMin = 16;
 const full = { refusal: ['overloaded', 'too many transactions are in progress on this node'] } as const;
 
 export class Commits {
-  readonly conflicts = new RecentConflicts(() => this.#options.nowMs());
+  readonly conflicts = new RecentConflicts(() => this.#options.nowMs(), (key) => this.#options.spaceRules.isInTenant(key));
   readonly #options: CommitsOptions;
   readonly #queue = new KeyQueue();
   readonly #numbers = new Numbers<Client>();

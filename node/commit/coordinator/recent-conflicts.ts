@@ -17,9 +17,11 @@ const reportedMax = 20;
 
 export class RecentConflicts {
   readonly #nowMs: () => number;
+  readonly #isInTenant: ((key: Key) => boolean) | undefined;
   #periods: { readonly startMs: number; readonly counts: ConflictCounts }[] = [];
 
-  constructor(nowMs: () => number) {
+  constructor(nowMs: () => number, isInTenant?: (key: Key) => boolean) {
+    this.#isInTenant = isInTenant;
     this.#nowMs = nowMs;
   }
 
@@ -31,19 +33,24 @@ export class RecentConflicts {
       this.#expire();
       this.#periods.push((period = { startMs: this.#nowMs(), counts: new ConflictCounts() }));
     }
-    period.counts.aborted(answer, body.ranges);
+    period.counts.aborted(answer, body.ranges, this.#isInTenant);
   }
 
-  /** Names only the keys, and the whole spaces, that the viewer may read. */
+  /** Names only the keys, and the whole spaces and tenants, that the viewer may read. */
   report(mayRead: (key: Key) => boolean): EncodedConflicts {
     this.#expire();
-    const { reruns, keys, spaces } = joinConflicts(this.#periods.map(({ counts }) => counts.all));
+    const { reruns, keys, spaces, tenants = [] } = joinConflicts(this.#periods.map(({ counts }) => counts.all));
     const visible = (counts: Counts): Counts =>
       mostFrequent(
         counts.filter(([name]) => mayRead(name)),
         reportedMax,
       );
-    return { reruns, keys: visible(keys), spaces: visible(spaces) };
+    return {
+      reruns,
+      keys: visible(keys),
+      spaces: visible(spaces),
+      ...(tenants.length > 0 && { tenants: visible(tenants) }),
+    };
   }
 
   #expire(): void {

@@ -7,7 +7,7 @@ import { runInProcess } from './in-process.ts';
 
 const urlOf = (file) => JSON.stringify(new URL(`../../../${file}`, import.meta.url).href);
 
-/** `source` has `space` and `z` in scope. */
+/** `source` has `space`, `tenant` and `z` in scope. */
 export async function project(source = '') {
   const directory = newPath();
   const file = (name) => path.join(path.dirname(directory), name);
@@ -15,7 +15,8 @@ export async function project(source = '') {
     writeFileSync(file(name), text);
     return file(name);
   };
-  const imports = `import { space } from ${urlOf('dist/client/index.js')}; import { z } from ${urlOf('node_modules/zod/index.js')};`;
+  const imports = `import { space, tenant } from ${urlOf('dist/client/index.js')};
+    import { z } from ${urlOf('node_modules/zod/index.js')};`;
   const module = write('app.mjs', imports + source);
   const dtp = (...words) => runInProcess([...words, '--data', directory]);
   const defined = (...words) => dtp(...words, '--definitions', module);

@@ -1,0 +1,229 @@
+/** What the role of one tenant can do and see, and what statistics say about tenants. */
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { conflictsIn } from '../../../client/admin/status.ts';
+import { describeKey } from '../../../client/cli/output/key-meaning.ts';
+import { describeStatus } from '../../../client/cli/output/status-text.ts';
+import { tableRights } from '../../../client/cli/security/role.ts';
+import { featurePrefix, queue, tenant } from '../../../client/index.ts';
+import { featureFamily } from '../../../client/keys/feature-keys.ts';
+import { readRecord } from '../../../client/schemas/records.ts';
+import { routerOf } from '../../../client/router-of.ts';
+import { AuthenticatedClient } from '../../../node/access/authenticated-client.ts';
+import { simulate } from '../../../node/testing/index.ts';
+import { apiNodes } from '../../nodes.ts';
+import { tableNamed } from '../../sim/gateway/requests.ts';
+import { failureOf } from '../embedded/helpers.ts';
+import { withGateway } from '../gateway/simulated.ts';
+
+const org = tenant('org');
+const indexes = { by: { mail: (u) => u.mail, team: (u) => u.team }, unique: ['mail'], global: ['mail', 'team'] };
+const user = org.space('user', indexes);
+const counter = org.space('counter');
+const [own, other] = [user.in('acme'), user.in('globex')];
+const rights = [org('acme'), featurePrefix('queue', 'mails-acme')];
+const options = {
+  nodes: apiNodes,
+  roles: { acme: { read: rights, write: rights }, ops: { operate: true } },
+  users: { ann: ['acme'], otto: ['acme', 'ops'] },
+};
+
+async function prepare(db) {
+  await db.set(other('secret-id'), { mail: 'taken', team: 'red', note: 'secret' });
+  await db.migrate(counter);
+}
+
+const contend = (db, key, callers, alsoWrite?) =>
+  Promise.allSettled(
+    Array.from({ length: callers }, (_, i) =>
+      db.transaction(async (tx) => {
+        tx.set(key, ((await tx.get(key)) ?? 0) + 1);
+        alsoWrite?.(tx, i);
+      }),
+    ),
+  );
+
+/** All that the nodes send to this user, apart from the denials that repeat its requests. */
+function responsesTo(name) {
+  const spy = vi.spyOn(AuthenticatedClient.prototype, 'send');
+  onTestFinished(() => spy.mockRestore());
+  const textOf = (part) =>
+    part instanceof Uint8Array
+      ? Buffer.from(part).toString('latin1')
+      : typeof part === 'object' && part !== null
+        ? Object.values(part).map(textOf).join()
+        : String(part);
+  return () => textOf(spy.mock.calls.filter((_, i) => spy.mock.contexts[i].identity.name === name));
+}
+
+it('a tenant’s role does all its own work without a denial, and no response names another tenant', () => {
+  const responses = responsesTo('ann');
+  const denials = vi.spyOn(AuthenticatedClient.prototype, 'sendRefusal');
+  onTestFinished(() => denials.mockRestore());
+  return simulate(options, async ({ db, cluster, sleep }) => {
+    await prepare(db);
+    const ann = await cluster.connect({ user: 'ann' });
+    const watch = ann.watch(org('acme'));
+    await watch.ready;
+    await db.transaction((tx) => [own, other].forEach((each, i) => tx.set(each(0), { mail: `both${i}` })));
+    expect((await watch.next()).value.changes.map(({ key }) => key)).toEqual([[...own(0)]]);
+
+    await ann.setMany([1, 2, 3].map((id) => [own(id), { mail: `m${id}`, team: 'red' }]));
+    await ann.transaction(async (tx) => {
+      const { key, value } = await tx.first(own.by.mail.equals('m1'));
+      tx.set(key, { ...value, mail: 'm2' });
+      tx.set(own(2), { ...value, mail: 'm1' });
+      tx.set(own(10 + (await tx.next(counter.in('acme')('id')))), { mail: 'numbered' });
+      tx.enqueue(queue('mails-acme'), 'hello');
+    });
+    expect(await ann.count(own.by.team.equals('red'))).toBe(3);
+    expect(await ann.first(own.by.mail.equals('taken'))).toBeUndefined();
+    expect(await ann.transaction((tx) => tx.get(own(2)), { snapshot: org('acme') })).toMatchObject({ mail: 'm1' });
+    await ann.set(own(4), { mail: 'brief' }, { expireInMs: 100 });
+    await sleep(200);
+    await db.set(other(4), { mail: 'brief' });
+
+    const refusal = await failureOf(ann.set(own(5), { mail: 'taken' }));
+    expect(refusal).toMatchObject({ code: 'unique-violation', details: { index: 'mail', value: 'taken' } });
+    expect(await failureOf(ann.setMany([[own(5), { mail: 'taken' }]]))).toMatchObject({ code: 'unique-violation' });
+    // The loser of a conflict is sent the current values of its keys.
+    const outcomes = await contend(
+      ann,
+      counter.in('acme')('hot'),
+      6,
+      (tx, i) => i > 2 && tx.set(own(5), { mail: 'taken' }),
+    );
+    expect(outcomes.filter(({ status }) => status === 'rejected')).toHaveLength(3);
+    expect(await ann.usage()).toMatchObject({ tenants: [{ tenant: ['org', 'acme'] }], isComplete: false });
+
+    const second = tenant('org').space('user', { ...indexes, version: 2 });
+    await ann.set(second.in('acme')(6), { mail: 'newer' });
+    expect(await ann.count(second.in('acme').by.team.equals('red'))).toBe(3);
+    const records = [];
+    await db.migrate(second, { onProgress: () => records.push(readRecord(routerOf(ann), 'org/user')) });
+    expect(new Set((await Promise.all(records)).map(({ migration }) => migration?.rows ?? 0))).toEqual(new Set([0]));
+    await ann.deleteAll(second.in('acme').by.team.equals('red'));
+    await ann.deleteAll(org('acme'));
+    await ann.set(second.in('acme')(1), { mail: 'last' });
+    expect(await ann.erase(org('acme'))).toBe(1);
+    expect(await db.reindex(second, { dryRun: true })).toEqual({ rows: 3, added: 0, removed: 0 });
+    await watch.close();
+
+    expect(denials.mock.calls).toEqual([]);
+    expect(responses()).toContain('numbered');
+    expect(responses()).not.toMatch(/globex|secret|both1/);
+  });
+});
+
+it('a tenant’s role is denied all that spans tenants', () =>
+  simulate(options, async ({ db, cluster }) => {
+    await prepare(db);
+    const ann = await cluster.connect({ user: 'ann' });
+    const { transaction } = await ann.set(own(1), { mail: 'own', team: 'red' });
+    const entry = [featureFamily('index', 'org/user', 'mail', 'taken')];
+    expect(await db.get(entry)).toBeDefined();
+    const ranges = [
+      [],
+      org('globex'),
+      org('acme2'),
+      org('acme\0'),
+      user.all,
+      { startsWith: featurePrefix('index', 'org/user') },
+    ];
+    const lookups = [
+      user.by.mail.equals('taken'),
+      user.by.mail.equals('free'),
+      user.by.team.equals('red'),
+      other.by.mail.equals('taken'),
+    ];
+    const calls = [
+      ...[entry, other('secret-id'), other('absent')].flatMap((key) => [() => ann.get(key), () => ann.delete(key)]),
+      ...[...ranges, ...lookups].flatMap((each) => [
+        () => ann.count(each),
+        () => ann.first(each),
+        () => ann.transaction((tx) => tx.first(each)),
+      ]),
+      ...ranges.map((each) => () => ann.watch(each).next()),
+      () => ann.snapshot({ tenant: org('globex') }),
+      () => ann.usage({ tenant: org('globex') }),
+      () => ann.deleteAll(org('globex')),
+      () => ann.erase(org('globex')),
+      () => ann.migrate(tenant('org').space('user', { version: 2 }), { dryRun: true }),
+      () => ann.migrate(tenant('org').space('user', { version: 2 })),
+      () => ann.reindex(user, { dryRun: true }),
+      () => ann.status(),
+      () => ann.recent(),
+      () => ann.explain(transaction),
+      () => ann.verify(),
+    ];
+    for (const [i, call] of calls.entries())
+      expect(await failureOf(call()), `${i}: ${call}`).toMatchObject({ code: 'not-allowed' });
+  }));
+
+it('the role of a service for all tenants creates, migrates and erases them', () => {
+  const all = [['org'], [['org']], featurePrefix('index', 'org/user')];
+  return simulate(
+    { nodes: apiNodes, roles: { all: { read: all, write: all } }, users: { app: ['all'] } },
+    async ({ cluster }) => {
+      const db = await cluster.connect({ user: 'app' });
+      await db.set(own(1), { mail: 'ann' });
+      expect(await db.count(user.by.mail.equals('ann'))).toBe(1);
+      expect(await db.migrate(tenant('org').space('user', { version: 2 }))).toMatchObject({
+        rows: 1,
+        dropped: ['mail', 'team'],
+      });
+      expect(await db.erase(org('acme'))).toBe(1);
+    },
+  );
+});
+
+it('conflicts count for tenants and their spaces, as far as the viewer may read them', () =>
+  simulate(options, async ({ db, cluster }) => {
+    await prepare(db);
+    const otto = await cluster.connect({ user: 'otto' });
+    await contend(otto, counter.in('acme')(1), 3);
+    await contend(db, counter.in('globex')(1), 5);
+    await contend(db, [['cart', 'bob'], 'tea'], 2);
+    expect(otto.stats.conflicts).toMatchObject({
+      spaces: [{ space: 'org/counter', reruns: 2 }],
+      tenants: [{ tenant: "[ 'org', 'acme' ]", reruns: 2 }],
+    });
+    const lines = describeStatus(await db.status(), { paint: (_color, text) => text });
+    expect(lines).toContain('By space: org/counter (6), cart (1)');
+    expect(lines).toContain('By tenant: ["org","globex"] (4), ["org","acme"] (2)');
+    expect(conflictsIn(await otto.status(), describeKey)).toMatchObject({ spaces: [], tenants: [{ reruns: 2 }] });
+  }));
+
+it('the gateway creates no table over tenants, and an older table shows a tenant’s role no other tenant', () =>
+  withGateway({ ...options, exported: [user] }, async ({ db, call }) => {
+    const table = (name) => {
+      const { KeySchema, AttributeDefinitions, ...rest } = tableNamed(name);
+      KeySchema.push({ AttributeName: 'space', KeyType: 'RANGE' });
+      AttributeDefinitions.push({ AttributeName: 'space', AttributeType: 'S' });
+      return { KeySchema, AttributeDefinitions, ...rest };
+    };
+    await db.migrate(tenant('shop').space('item'));
+    expect(JSON.stringify(await call('CreateTable', table('shop')))).toContain('shop is the name of tenants');
+    await call('CreateTable', table('org'));
+    await prepare(db);
+    await db.access.setRole('tables', { read: tableRights('org').read.slice(-2) });
+    const login = { 'x-amz-security-token': (await db.access.addUser('bob', { roles: ['acme', 'tables'] })).token };
+    const requests = {
+      Scan: {},
+      GetItem: { Key: { id: { S: 'globex' }, space: { S: 'user' } } },
+      Query: { KeyConditionExpression: 'id = :id', ExpressionAttributeValues: { ':id': { S: 'globex' } } },
+    };
+    for (const [operation, body] of Object.entries(requests))
+      expect(JSON.stringify(await call(operation, { TableName: 'org', ...body }, login))).toContain('AccessDenied');
+  }));
+
+it('the history forgets an erased tenant, and the erasure stays', () =>
+  simulate({ nodes: apiNodes, history: { windowMs: 5_000 } }, async ({ db, sleep }) => {
+    const { version: at } = await db.set(own(1), { mail: 'ann' });
+    await db.erase(org('acme'));
+    const reads = [org('acme'), user.by.mail.equals('ann')].map((each) => () => db.list(each, { at }).toArray());
+    for (const read of reads) expect(await read()).toHaveLength(1);
+    await sleep(120_000);
+    for (const read of [...reads, () => db.watch(org('acme'), { from: at - 1 }).next()])
+      expect(await failureOf(read())).toMatchObject({ code: 'history-gone' });
+    expect(await failureOf(db.set(own(1), {}))).toMatchObject({ code: 'tenant-erased' });
+  }));
