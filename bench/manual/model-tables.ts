@@ -49,8 +49,8 @@ export const applications: typeof scale = {
   name: 'applications',
   isSimulated: true,
   sections: [
-    modelled('order-entry', ['tuned-order-entry', 'tenant-order-entry'], 130),
-    modelled('help-desk', ['help-desk', 'tenant-help-desk'], 90),
+    modelled('order-entry', ['tuned-order-entry', 'tenant-order-entry'], 400),
+    modelled('help-desk', ['help-desk', 'tenant-help-desk'], 400),
   ],
   text: scale.text,
 };
