@@ -10,13 +10,19 @@ const root = path.dirname(fileURLToPath(import.meta.url));
 /** test/sim/planted/failing-test.ts sets the variable, to run tests against a build with planted bugs. */
 const built = process.env['DTP_CLUSTER_BUILD'] ?? path.join(root, 'dist');
 
+/** These use util-linux's `script`, abstract sockets, or Linux's limits on file sizes. */
+const needLinux = ['test/unit/cli/{output,progress,question}.test.ts', 'test/unit/runtime/{file-lock,real-process}.test.ts'];
+/** These use a POSIX shell, file modes or process groups. */
+const needPosix = ['test/unit/{runtime/output,runtime/rights,dashboard/keys,encryption/directory}.test.ts', 'test/release/*.test.ts'];
+const otherPlatforms = [...(process.platform === 'linux' ? [] : needLinux), ...(process.platform === 'win32' ? needPosix : [])];
+
 const everywhere = {
   environment: 'node',
   // Separate processes: lmdb is native.
   pool: 'forks',
   // Simulations allocate many short-lived objects. A large heap saves most collections, and other workers need the other cores.
   execArgv: ['--max-semi-space-size=64', '--min-semi-space-size=64', '--initial-old-space-size=1024', '--no-parallel-scavenge'],
-  exclude: ['dist/**', 'node_modules/**'],
+  exclude: ['dist/**', 'node_modules/**', ...otherPlatforms],
   setupFiles: ['test/processor-time.ts'],
   // Node.js loads the built modules itself. By default vitest transforms everything outside node_modules, whatever a plugin says.
   server: { deps: { external: [/\/dist\/(client|node|bench|test)\//] } },
