@@ -29,6 +29,8 @@ export type Customer = Place & { c: number; last: string; first: string; balance
 export type Order = Place & { o: number; c: number; lines: number; entered: Date; carrier: number | null };
 export type Line = OrderLine & { n: number; cents: number; delivered: Date | null; info: string };
 
+export const customerIndexes = { name: (c: Customer): [string, string] => [`${c.w}/${c.d}/${c.last}`, c.first] };
+
 export class Rows {
   readonly warehouse: Space<Warehouse>;
   readonly district: Space<Warehouse & { next: number }>;
@@ -49,7 +51,7 @@ export class Rows {
     this.district = space('district');
     this.item = space('item');
     this.stock = space('stock');
-    this.customer = space<Customer, 'name'>('customer', { by: { name: (c) => [`${c.w}/${c.d}/${c.last}`, c.first] } });
+    this.customer = space<Customer, 'name'>('customer', { by: customerIndexes });
     this.order = space<Order, 'customer'>('order', { by: { customer: (o) => [`${o.w}/${o.d}/${o.c}`, o.o] } });
     this.line = space('line');
     this.open = space('open');

@@ -2,12 +2,12 @@
 import { space, tenant, type Database, type SpaceOptions, type TenantSpace } from '../../client/index.ts';
 import { OrderEntry } from './application.ts';
 import type { Inputs } from './inputs.ts';
-import type { Item, Library } from './rows.ts';
+import { customerIndexes, type Customer, type Item, type Library } from './rows.ts';
 
 const site = tenant<[w: number]>('site');
 
 /** The application names the warehouse as the first part of each key. */
-function spaceInSites(name: string, options?: SpaceOptions<unknown>): unknown {
+function spaceInSites<Value>(name: string, options?: SpaceOptions<Value>): unknown {
   if (name === 'item') return space(name);
   const rows = site.space(name, { version: 1, ...options });
   const key = (w: number, ...parts: number[]): unknown => rows.in(w)(...parts);
@@ -36,6 +36,13 @@ export class TenantOrderEntry extends OrderEntry {
     super(library, db, 'tuned', inputs);
     this.#db = db;
     this.#items = items;
+  }
+
+  /** Later calls use version 2 of the customers, which has another index. */
+  deployNextVersion(): void {
+    const by = { ...customerIndexes, first: ({ first }: Customer): string => first };
+    const options = { version: 2, migrations: { 2: { keepsIndexes: ['name'] } }, by };
+    Object.assign(this.rows, { customer: spaceInSites('customer', options) });
   }
 
   /** Resolves when the catalogue is in memory. Its changes are followed until the handle is closed. */

@@ -1,8 +1,9 @@
 /** The checks of a soak run's data. Each rejects with what is wrong. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import type { Database } from '../../client/index.ts';
+import type { Database, TenantSpace } from '../../client/index.ts';
 import type { OrderEntry } from '../order-entry/application.ts';
+import { upTo, usualSizes } from '../order-entry/inputs.ts';
 import { callFamilies, familyOf, fulfilmentName, receipts } from './follow-ups.ts';
 import type { Traffic } from './traffic.ts';
 
@@ -39,7 +40,19 @@ export async function auditAtRest(db: Database, application: OrderEntry, traffic
   assert.ok(wrong.length === 0, `${wrong.length} calls have wrong effects: ${wrong.slice(0, 5).join('; ')}`);
   assert.ok(await isDrained(db), 'jobs or runs are unfinished');
   const digest = createHash('sha256');
-  for (const space of ['customer', 'stock'])
-    for await (const { key, value } of db.list([space])) digest.update(JSON.stringify([key, value]));
+  const { customer, stock } = application.rows as unknown as Record<
+    'customer' | 'stock',
+    TenantSpace<unknown, unknown, 'first'>
+  >;
+  const { warehouses, districts, customers, items } = usualSizes;
+  for (const w of upTo(warehouses)) {
+    // The customers are read through the index that the migration has built.
+    const rows = [
+      ...(await db.list(customer.in(w).by.first.range()).toArray()),
+      ...(await db.list(stock.in(w)).toArray()),
+    ];
+    assert.equal(rows.length, districts * customers + items);
+    for (const { key, value } of rows) digest.update(JSON.stringify([key, value]));
+  }
   return digest.digest('hex');
 }

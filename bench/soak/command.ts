@@ -1,11 +1,12 @@
 /** `npm run bench -- soak`: order entry with jobs and workflows on a secured cluster, through faults, for half an hour. */
+import os from 'node:os';
 import type { Command } from 'commander';
-import { space } from '../../client/index.ts';
 import { whole } from '../options.ts';
-import { OrderEntry } from '../order-entry/application.ts';
 import { Inputs, upTo, usualSizes } from '../order-entry/inputs.ts';
+import { TenantOrderEntry } from '../order-entry/tenants.ts';
 import { number, say, table } from '../report/table.ts';
 import { benchmark, requireAvailable, type BenchmarkRun } from '../runner/command.ts';
+import { stolenMs } from '../usage.ts';
 import { backupEveryUnits, checkEnd, offerLoad, runPhases, units, type Soak } from './course.ts';
 import { Monitor } from './monitor.ts';
 import { services, SoakSite } from './site.ts';
@@ -16,6 +17,8 @@ type Options = Readonly<Record<'minutes' | 'rate', number>>;
 
 const fullMinutes = 30;
 const handleCount = 2;
+/** If the host of a virtual machine takes more of the time, the run neither passes nor fails. */
+const voidRun = { stolenShareMin: 0.05, exitCode: 75 } as const;
 
 async function prepare({ minutes, rate }: Options, run: BenchmarkRun): Promise<Soak> {
   const unitMs = (60_000 * minutes) / units;
@@ -29,12 +32,13 @@ async function prepare({ minutes, rate }: Options, run: BenchmarkRun): Promise<S
   const monitor = new Monitor(site);
   const inputs = new Inputs(usualSizes);
   const handles = await Promise.all(
-    upTo(handleCount).map(async () => new OrderEntry({ space }, run.own(await site.connect()), 'tuned', inputs)),
+    upTo(handleCount).map(async () => new TenantOrderEntry(run.own(await site.connect()), inputs)),
   );
   const application = handles[0]!;
   await application.load();
+  for (const handle of handles) await handle.start();
   await Promise.all(services.map((name) => site.startService(name)));
-  return { site, monitor, application, traffic: new Traffic(handles, inputs, monitor), rate, unitMs };
+  return { site, monitor, application, handles, traffic: new Traffic(handles, inputs, monitor), rate, unitMs };
 }
 
 function judge(comparisons: readonly Comparison[], minutes: number, monitor: Monitor): void {
@@ -50,24 +54,32 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
   const soak = await prepare(options, run);
   const { site, monitor, traffic, unitMs } = soak;
   const stop = new AbortController();
+  const stolenBeforeMs = stolenMs();
   const [, , comparisons] = await Promise.all([
     monitor.watch(unitMs, stop.signal),
     offerLoad(soak, stop.signal),
     runPhases(soak).finally(() => stop.abort()),
   ]);
+  const stolenShare = (stolenMs() - stolenBeforeMs) / (monitor.elapsedMs * os.cpus().length);
   judge(comparisons, options.minutes, monitor);
   await checkEnd(soak);
   const { faults, failures, intervals } = monitor;
   for (const [name, count] of Object.entries(failures)) say(`${name}: ${count} calls failed`);
   run.reportFaults(faults);
-  run.write({ comparisons, committed: traffic.committed, failures, faults, intervals });
+  run.write({ comparisons, committed: traffic.committed, failures, faults, intervals, stolenShare });
   site.cluster.keepDirectory = faults.length > 0;
   if (faults.length > 0) say(`Logs and data are kept in ${site.cluster.directory}, and their key in ${site.keyFile}.`);
+  if (stolenShare > voidRun.stolenShareMin) {
+    say(
+      `This run is void, because the host stole ${number(100 * stolenShare)}% of the time. Repeat it on a quiet host.`,
+    );
+    process.exitCode = voidRun.exitCode;
+  }
 }
 
 export function registerSoak(command: Command): void {
   benchmark(command, 'soak', measure)
-    .description('order entry with jobs, workflows and a continuous backup, through kills, bursts and a sick node')
+    .description('order entry with tenants, jobs, workflows and a backup, through kills, bursts and a migration')
     .option('--minutes <n>', 'length of the load', whole(1, 600), fullMinutes)
     .option('--rate <n>', 'calls that begin each second', whole(10, 10_000), 20);
 }

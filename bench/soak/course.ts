@@ -4,6 +4,7 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { listBackups, open } from '../../client/index.ts';
 import type { OrderEntry } from '../order-entry/application.ts';
+import type { TenantOrderEntry } from '../order-entry/tenants.ts';
 import { auditAtRest, auditSnapshot, isDrained } from './audits.ts';
 import type { Monitor } from './monitor.ts';
 import { until, type SoakSite } from './site.ts';
@@ -15,6 +16,7 @@ export interface Soak {
   readonly traffic: Traffic;
   readonly monitor: Monitor;
   readonly application: OrderEntry;
+  readonly handles: readonly TenantOrderEntry[];
   readonly rate: number;
   readonly unitMs: number;
 }
@@ -31,6 +33,7 @@ const burstFactor = 10;
 const disturbances: readonly { at: number; name: string; cause: (soak: Soak) => Promise<void> }[] = [
   { at: 12, name: 'kill of n1', cause: (soak) => killNode(soak, 'n1', 0.5) },
   { at: 13.5, name: 'burst', cause: burst },
+  { at: 14.25, name: 'migration', cause: migrate },
   { at: 15, name: 'kill of n2 and worker2', cause: killMachine },
   { at: 16.5, name: 'sickness of n3', cause: (soak) => sicken(soak, 'n3', 1.5) },
   { at: 19, name: 'burst', cause: burst },
@@ -46,6 +49,12 @@ async function killNode({ site, unitMs }: Soak, id: string, downUnits: number): 
 async function killMachine(soak: Soak): Promise<void> {
   await Promise.all([killNode(soak, 'n2', 0.25), soak.site.endService('worker2', 'SIGKILL')]);
   await soak.site.startService('worker2');
+}
+
+async function migrate({ site, traffic, application, handles }: Soak): Promise<void> {
+  for (const handle of handles) handle.deployNextVersion();
+  await traffic.runningCalls();
+  assert.deepEqual((await site.admin.migrate(application.rows.customer)).built, ['first']);
 }
 
 async function burst({ traffic, rate, unitMs }: Soak): Promise<void> {
