@@ -1,0 +1,100 @@
+/** Runs the stages of a release check, and records each result with the hash of the code that it tested. */
+import { spawn } from 'node:child_process';
+import { randomInt } from 'node:crypto';
+import { once } from 'node:events';
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from 'node:fs';
+import path from 'node:path';
+import { replaceFile } from '../../node/runtime/replace-file.ts';
+import { productHash } from './product-hash.ts';
+import type { Stage } from './stages.ts';
+
+interface Result {
+  readonly outcome: 'passed' | 'failed' | 'void';
+  readonly hash: string;
+  readonly seconds: number;
+}
+
+export type State = Result['outcome'] | `stale (${Result['outcome']})` | 'not run';
+
+export class ReleaseCheck {
+  readonly #root: string;
+  readonly #directory: string;
+  /** The seeds stay the same after a fix, so that one that has failed runs again. */
+  readonly #saved: { readonly firstSeed: number; readonly results: Record<string, Result> };
+
+  constructor(root: string, directory: string) {
+    this.#root = root;
+    this.#directory = directory;
+    this.#saved = existsSync(this.#file)
+      ? JSON.parse(readFileSync(this.#file, 'utf8'))
+      : { firstSeed: randomInt(1e6, 1e9), results: {} };
+  }
+
+  get #file(): string {
+    return path.join(this.#directory, 'results.json');
+  }
+
+  get firstSeed(): number {
+    return this.#saved.firstSeed;
+  }
+
+  logOf({ name }: Stage): string {
+    return path.join(this.#directory, `${name}.log`);
+  }
+
+  stateOf({ name }: Stage, hash: string = productHash(this.#root)): State {
+    const result = this.#saved.results[name];
+    if (result === undefined) return 'not run';
+    return result.hash === hash ? result.outcome : `stale (${result.outcome})`;
+  }
+
+  /** A failure is not due again on the same code, because a second run could hide a race. */
+  isDue(stage: Stage): boolean {
+    return !['passed', 'failed'].includes(this.stateOf(stage));
+  }
+
+  rowsOf(stages: readonly Stage[]): [name: string, state: State, hash: string, minutes: string][] {
+    const hash = productHash(this.#root);
+    return stages.map((stage) => {
+      const result = this.#saved.results[stage.name];
+      return [
+        stage.name,
+        this.stateOf(stage, hash),
+        result?.hash ?? '',
+        result ? (result.seconds / 60).toFixed(1) : '',
+      ];
+    });
+  }
+
+  /** An interrupted stage keeps its earlier result. */
+  async run(stage: Stage, signal: AbortSignal): Promise<void> {
+    this.#save();
+    const [hash, beganMs] = [productHash(this.#root), performance.now()];
+    const code = await this.#execute(stage, signal);
+    if (signal.aborted) return;
+    const isVoid = code === stage.voidCode || productHash(this.#root) !== hash;
+    const outcome = isVoid ? 'void' : code === 0 ? 'passed' : 'failed';
+    this.#saved.results[stage.name] = { outcome, hash, seconds: Math.round((performance.now() - beganMs) / 1_000) };
+    this.#save();
+  }
+
+  async #execute(stage: Stage, signal: AbortSignal): Promise<number | null> {
+    const [program, ...args] = stage.command;
+    const log = openSync(this.logOf(stage), 'w');
+    // In a process group of its own, so that an interruption reaches the programs behind npm and the shell.
+    const child = spawn(program, args, { cwd: this.#root, stdio: ['ignore', log, log], detached: true });
+    const interrupt = (): void => void process.kill(-(child.pid as number), 'SIGTERM');
+    signal.addEventListener('abort', interrupt);
+    try {
+      return ((await once(child, 'exit')) as [number | null])[0];
+    } finally {
+      signal.removeEventListener('abort', interrupt);
+      closeSync(log);
+    }
+  }
+
+  #save(): void {
+    mkdirSync(this.#directory, { recursive: true });
+    replaceFile(this.#file, `${JSON.stringify(this.#saved, null, 2)}\n`);
+  }
+}
