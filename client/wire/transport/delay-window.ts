@@ -158,7 +158,7 @@ export class DelayWindow {
     }
     // A queue grows gradually, so only the jump counts. A second jump may come from the work that the first has let in.
     if (this.isLoadUsual && this.#provenLatencyMs < this.queueMs) this.#provenLatencyMs = delayMs - this.#delayMs;
-    else if (load - cost <= windowBounds.min) {
+    else if (Math.max(load - cost, this.#limit) <= windowBounds.min) {
       this.#provenLatencyMs = Math.min(this.steadyMs, delayMs);
       this.#limit *= this.targetMs / targetMs;
     }
