@@ -44,6 +44,9 @@ const warningsMax = 20;
 const skippedCleanupText =
   'a run has ended while another branch was unfinished, so any wf.cleanup that follows in that branch was skipped. ' +
   'Set the option stopBranches to true to run it, or to false if no such branch needs it.';
+const caughtCancellationText =
+  'a cancelled run has completed, because its function caught the cancellation. ' +
+  "Set the option cancellation to 'lasting' to undo such runs, or to 'once' if they may complete.";
 
 export function warn({ definition, warnings }: Host, { router }: Consumer, text: string): void {
   if (warnings.has(text) || warnings.size >= warningsMax) return;
@@ -132,6 +135,8 @@ export class Activation {
       return log.commit(log.cancelEvent, () => ({ end: { begun: [...this.#begun] } }));
     if (outcome === undefined || open.length > 0) return this.#execute(open);
     if (outcome.kind !== 'compensating' && this.#replay.hasBranchesToStop) this.#warnOfSkippedCleanup();
+    if (outcome.kind === 'completed' && log.run.cancel !== undefined && this.#host.definition.catchesCancellation !== true)
+      warn(this.#host, log.consumer, caughtCancellationText);
     if (outcome.kind !== 'failed')
       return (tx, run) => finish(tx, log, this.#host.definition, run, outcome, this.#replay.unsettled);
     return log.commit({ kind: 'compensate', name: '' }, () => ({

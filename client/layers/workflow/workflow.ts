@@ -145,6 +145,8 @@ export interface Workflow<Input = unknown, Result = unknown, Signals = unknown> 
   readonly keepResultMs: number;
   /** The option of this name that `workflow` was given. */
   readonly cancellation?: 'lasting' | 'once';
+  /** @internal `once` was chosen, and is not just the default. */
+  readonly catchesCancellation?: true;
   /** The option of this name that `workflow` was given. */
   readonly isolateRejections?: boolean;
   /** The option of this name that `workflow` was given. */
@@ -231,6 +233,7 @@ export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
     name,
     fn,
     cancellation,
+    ...(options.cancellation === 'once' && { catchesCancellation: true }),
     isolateRejections: flagOf('isolateRejections', options.isolateRejections),
     ...(options.stopBranches !== undefined && { stopBranches: flagOf('stopBranches', options.stopBranches) }),
     version: checkRange('version', options.version ?? 1, 1, Number.MAX_SAFE_INTEGER),

@@ -1,5 +1,5 @@
 /** Which steps still run after a cancellation, a failure or a termination. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { PermanentError, RetryLater, workflow } from '../../../client/index.ts';
 import { runEndings } from '../../sim/workflows/endings.ts';
 import { collect, forever, quiet, upTo } from '../queues/helpers.ts';
@@ -159,13 +159,16 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
     }));
 });
 
-it('says that a run has completed despite its cancellation', () =>
+it.each([undefined, 'once'])('says that a run has completed despite its cancellation: %s', (cancellation) =>
   withRun(async ({ launch, reaches, cancel, result }) => {
-    await launch(workflow('w', (wf) => wf.receive('never').catch(() => 'caught')));
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+    onTestFinished(() => warn.mockRestore());
+    await launch(workflow('w', (wf) => wf.receive('never').catch(() => 'caught'), { cancellation }));
     await reaches('waiting');
     await cancel();
     expect(await result()).toEqual({ ...completed('caught'), cancelled: true });
     expect(await reaches('completed')).toMatchObject({ cancelled: true });
+    expect(warn.mock.calls.map(([text]) => text)).toEqual(cancellation ? [] : [expect.stringContaining("'lasting'")]);
   }));
 
 it('passes a second cancellation to a child that waits in its cleanup', () =>
