@@ -4,13 +4,10 @@ import type { GrowthFigures } from '../growth/measure.ts';
 import type { Usage } from '../idle.ts';
 import { failedIn, type LoopResult } from '../load/recorder.ts';
 import type { Turn } from '../order-entry/contender.ts';
-import { median } from '../report/spread.ts';
 import { number } from '../report/table.ts';
 import { ratiosOf, sumOf } from '../runner/rounds.ts';
 import type { FaultFigure, Timeline } from '../timeline/run.ts';
 import { figure, markdownTable, spread, spreadIn, type Table } from './section.ts';
-
-const verdict = (goal: number, isMet: boolean): string => `${goal}: ${isMet ? 'met' : '**missed**'}`;
 
 const workloadTitles: Record<string, string> = {
   transfer: 'Two-key transfer',
@@ -20,7 +17,7 @@ const workloadTitles: Record<string, string> = {
 };
 
 function storesTable({ figures, measurements, targets }: Report, isDetailed: boolean): string {
-  const others = targets.filter(({ name }) => name !== 'dtp');
+  const others = targets.filter(({ name }) => (isDetailed ? name !== 'dtp' : name === 'etcd'));
   const rows = figures
     .filter(({ target }) => target === 'dtp')
     .map(({ workload, callers }) => {
@@ -89,37 +86,23 @@ interface OrderEntryReport {
 const orderEntryTitles: Record<string, string> = {
   plain: 'Three nodes, plain',
   tuned: 'Three nodes, tuned',
-  'plain-0.4.0': 'Release 0.4.0, plain',
-  'tuned-0.4.0': 'Release 0.4.0, tuned',
   serializable: 'PostgreSQL, serializable',
   committed: 'PostgreSQL, read committed',
 };
-const orderEntryGoals: Record<string, number> = { plain: 0.8, tuned: 1 };
 
 function orderEntryTable({ results }: OrderEntryReport, isDetailed: boolean): string {
   const baseline = results.find(({ name }) => name === 'serializable')!.turns;
   const rows = results.map(({ name, turns }) => {
-    const [ratios, goal] = [ratiosOf(turns, baseline, 'perSecond'), orderEntryGoals[name]];
-    const details = [
-      goal === undefined ? '–' : verdict(goal, median(ratios) >= goal),
-      spread(turns.map(({ serverMs, calls }) => serverMs / calls)),
-    ];
     return [
       orderEntryTitles[name]!,
       spreadIn(turns, 'perSecond'),
       spreadIn(turns, 'p99Ms'),
-      ratioCell(ratios),
-      ...(isDetailed ? details : []),
+      ratioCell(ratiosOf(turns, baseline, 'perSecond')),
+      ...(isDetailed ? [spread(turns.map(({ serverMs, calls }) => serverMs / calls))] : []),
     ];
   });
   return markdownTable(
-    [
-      'order entry',
-      'calls/s',
-      'p99, ms',
-      'relative to serializable',
-      ...(isDetailed ? ['goal', 'server ms per call'] : []),
-    ],
+    ['order entry', 'calls/s', 'p99, ms', 'relative to serializable', ...(isDetailed ? ['server ms per call'] : [])],
     rows,
   );
 }
@@ -129,7 +112,8 @@ export const orderEntry: Table<OrderEntryReport> = {
   sections: [
     {
       name: 'order-entry',
-      command: 'order-entry --rounds 4 --seconds 4 --warm-up 30 --steady-seconds 40',
+      command:
+        'order-entry --target plain,tuned,serializable,committed --rounds 4 --seconds 10 --warm-up 30 --steady-seconds 40',
       trial: '--rounds 1 --seconds 2 --warm-up 0 --steady-seconds 1 --items 200 --warehouses 1 --callers 4',
       seconds: 330,
     },
@@ -138,8 +122,6 @@ export const orderEntry: Table<OrderEntryReport> = {
     `${orderEntryTable(report, true)}\n\n${failedCalls(report.results.map(({ name, failures: errors }) => [name, failedIn({ errors })]))}`,
   headline: ([report]) => orderEntryTable(report, false),
 };
-
-const growthGoal = 2;
 
 export const growth: Table<{ results: GrowthFigures[] }> = {
   name: 'growth',
@@ -153,17 +135,13 @@ export const growth: Table<{ results: GrowthFigures[] }> = {
     },
   ],
   text: ([{ results }]) => {
-    const rows = results.map(({ nodes, turns, ratio, errors }, i) => [
+    const rows = results.map(({ nodes, turns, errors }) => [
       String(nodes),
       spreadIn(turns, 'processorUs'),
       spread(ratiosOf(turns, results[0]!.turns, 'processorUs')),
-      i === 0 ? '–' : verdict(growthGoal, ratio.median <= growthGoal),
       number(errors),
     ]);
-    return markdownTable(
-      ['nodes', 'processor µs per transfer', 'relative to three', 'goal, at most', 'failed calls'],
-      rows,
-    );
+    return markdownTable(['nodes', 'processor µs per transfer', 'relative to three', 'failed calls'], rows);
   },
 };
 

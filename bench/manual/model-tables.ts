@@ -95,6 +95,7 @@ export const networks: Table<{ simulated: (Cell & { name: string })[] }> = {
       ...places.map((place) => setsOf(`${place}, ${fault}`)),
     ]);
     const met = cells.filter((cell) => !missesGoal(cell)).length;
-    return `${markdownTable(['ms per set beside n1, n2 and n3', ...places], rows)}\n\n${met} of ${cells.length} latencies meet their goal.`;
+    const summary = `${met} of ${cells.length} latencies are within 1.25 times what the distances allow, or 1.5 times for jobs.`;
+    return `${markdownTable(['ms per set beside n1, n2 and n3', ...places], rows)}\n\n${summary}`;
   },
 };

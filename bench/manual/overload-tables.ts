@@ -1,25 +1,17 @@
 /** The tables about overload, on real and on simulated nodes. */
 import { summaryOf, type Curve } from '../overload/command.ts';
-import { missedGoals, type Point } from '../overload/traffic.ts';
+import type { Point } from '../overload/traffic.ts';
 import { svgOf } from '../report/chart.ts';
 import { number } from '../report/table.ts';
 import { sumOf } from '../runner/rounds.ts';
-import { distinct, figure, markdownTable, spread, spreadIn, type Section, type Table } from './section.ts';
+import { figure, markdownTable, spread, spreadIn, type Section, type Table } from './section.ts';
 
 interface Report {
-  readonly settings: { readonly timeout: number; readonly diskRate?: number };
+  readonly settings: { readonly diskRate?: number };
   readonly curves: readonly Curve[];
 }
 
-const head = [
-  'offered',
-  'goodput',
-  'unknown per 1,000',
-  'light: failed',
-  'light: p99, ms',
-  'recovery, s',
-  'missed goals',
-];
+const head = ['offered', 'goodput', 'unknown per 1,000', 'light: failed', 'light: p99, ms', 'recovery, s'];
 
 const cellsOf = (points: readonly Point[], knowsOutcomes = true): string[] => [
   spreadIn(points, 'offered'),
@@ -29,11 +21,6 @@ const cellsOf = (points: readonly Point[], knowsOutcomes = true): string[] => [
   spreadIn(points, 'lightP99Ms'),
   spread(points.map(({ recoveryMs }) => recoveryMs / 1_000)),
 ];
-
-const missedIn = (points: readonly Point[], timeoutMs: number): string =>
-  distinct(points.flatMap((point) => missedGoals(point, timeoutMs)))
-    .map((goal) => `**${goal}**`)
-    .join(', ') || 'None';
 
 export const realOverload: Table<Report> = {
   name: 'real-overload',
@@ -46,13 +33,8 @@ export const realOverload: Table<Report> = {
   text: (reports) =>
     markdownTable(
       ['store', 'capacity, calls/s', ...head],
-      reports.flatMap(({ settings, curves }) =>
-        curves.map(({ name, capacity, points }) => [
-          name,
-          figure(capacity),
-          ...cellsOf(points, name !== 'etcd'),
-          name === 'etcd' ? '–' : missedIn(points, settings.timeout),
-        ]),
+      reports.flatMap(({ curves }) =>
+        curves.map(({ name, capacity, points }) => [name, figure(capacity), ...cellsOf(points, name !== 'etcd')]),
       ),
     ),
 };
@@ -74,12 +56,10 @@ export const simulatedOverload: Table<Report> = {
     simulated('seven-links', '--nodes 7 --workload list --resource link --percent 1000', 10),
   ],
   text: (reports) => {
-    const rows = reports.flatMap(({ settings: { diskRate, timeout }, curves }) =>
+    const rows = reports.flatMap(({ settings: { diskRate }, curves }) =>
       curves.flatMap(({ chart, name, points }) => {
         const title = `${chart}${diskRate === undefined ? '' : ` of ${diskRate} kB/s`}, ${name}`;
-        return points
-          .filter(({ load }) => load > 1)
-          .map((point) => [title, ...cellsOf([point]), missedIn([point], timeout)]);
+        return points.filter(({ load }) => load > 1).map((point) => [title, ...cellsOf([point])]);
       }),
     );
     return markdownTable(['cluster, limit, call', ...head], rows);

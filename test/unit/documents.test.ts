@@ -12,7 +12,13 @@ import { documents } from '../install/examples.ts';
 import { readSources, root } from '../tidy/sources.ts';
 
 const read = (file: string): string => readFileSync(path.join(root, file), 'utf8');
-const contributorPages = ['test/contributing.md', 'test/simulation.md', 'test/exploring.md'];
+const contributorPages = [
+  'test/contributing.md',
+  'test/simulation.md',
+  'test/exploring.md',
+  'bench/README.md',
+  '.github/CONTRIBUTING.md',
+];
 const pages = [...documents(), ...contributorPages, 'CHANGELOG.md', 'SECURITY.md', 'client/wire/PROTOCOL.md'];
 const sources = readSources();
 

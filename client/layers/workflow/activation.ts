@@ -135,7 +135,11 @@ export class Activation {
       return log.commit(log.cancelEvent, () => ({ end: { begun: [...this.#begun] } }));
     if (outcome === undefined || open.length > 0) return this.#execute(open);
     if (outcome.kind !== 'compensating' && this.#replay.hasBranchesToStop) this.#warnOfSkippedCleanup();
-    if (outcome.kind === 'completed' && log.run.cancel !== undefined && this.#host.definition.catchesCancellation !== true)
+    if (
+      outcome.kind === 'completed' &&
+      log.run.cancel !== undefined &&
+      this.#host.definition.catchesCancellation !== true
+    )
       warn(this.#host, log.consumer, caughtCancellationText);
     if (outcome.kind !== 'failed')
       return (tx, run) => finish(tx, log, this.#host.definition, run, outcome, this.#replay.unsettled);

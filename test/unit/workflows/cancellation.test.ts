@@ -169,7 +169,8 @@ it.each([undefined, 'once'])('says that a run has completed despite its cancella
     expect(await result()).toEqual({ ...completed('caught'), cancelled: true });
     expect(await reaches('completed')).toMatchObject({ cancelled: true });
     expect(warn.mock.calls.map(([text]) => text)).toEqual(cancellation ? [] : [expect.stringContaining("'lasting'")]);
-  }));
+  }),
+);
 
 it('passes a second cancellation to a child that waits in its cleanup', () =>
   withRun(async ({ launch, work, cancel, result, sleep }) => {
