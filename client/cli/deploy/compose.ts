@@ -17,6 +17,7 @@ import {
   packageFolder,
   portOf,
   relativePath,
+  shellWord,
   yamlText,
   type Address,
   type ContainerTarget,
@@ -60,7 +61,7 @@ export const compose: ContainerTarget = {
     return {
       files: [
         { name: 'compose.yaml', content: yamlText(comment, project) },
-        { name: 'update.sh', content: updateScript(ids) },
+        { name: 'update.sh', content: updateScript(nodes) },
         ...imageFiles,
       ],
       steps: [
@@ -74,24 +75,53 @@ export const compose: ContainerTarget = {
   },
 };
 
+const probeOf = ({ id, url }: Address): string =>
+  `    ${id}) docker compose exec -T ${id} ${readyCommand([portOf(url)])
+    .map(shellWord)
+    .join(' ')} ;;`;
+
 /** `docker compose up` would recreate all outdated nodes at once. */
-const updateScript = (ids: readonly string[]): string => `#!/bin/sh
+const updateScript = (nodes: readonly Address[]): string => `#!/bin/sh
 # Written by dtp init --for compose. It starts the cluster, or recreates outdated containers one at a time.
 set -eu
 cd "$(dirname "$0")"
-nodes='${ids.join(' ')}'
+nodes='${nodes.map(({ id }) => id).join(' ')}'
+
+# Docker's own verdict is late, and its check can time out on a node that serves.
+is_ready() {
+  case $1 in
+${nodes.map(probeOf).join('\n')}
+  esac </dev/null >/dev/null 2>&1
+}
+
+await() {
+  for each in "$@"; do
+    is_ready "$each" && continue
+    echo "Waiting for $each"
+    until is_ready "$each"; do sleep 2; done
+  done
+}
 
 docker compose build
-# Nodes that are down go first, because the update may be their repair. A new cluster needs them all at once.
-down=
+ready= unready= stopped=
 for node in $nodes; do
-  docker compose ps "$node" | grep -q '(healthy)' || down="$down $node"
+  running=$(docker compose ps --quiet --status running "$node")
+  if [ -z "$running" ]; then stopped="$stopped $node"
+  elif is_ready "$node"; then ready="$ready $node"
+  else unready="$unready $node"
+  fi
 done
-[ -z "$down" ] || docker compose up --wait $down
-for node in $nodes; do
-  docker compose up --wait --no-recreate $nodes
-  docker compose up --wait "$node"
+# A new cluster needs all nodes at once. Those that are not ready come next, because the update may be their repair.
+[ -z "$stopped" ] || docker compose up --wait $stopped
+for node in $unready; do
+  docker compose up --detach "$node"
+  await "$node"
 done
+for node in $ready; do
+  await $nodes
+  docker compose up --detach "$node"
+done
+await $nodes
 docker compose up --detach
 `;
 

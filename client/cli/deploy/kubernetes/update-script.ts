@@ -49,7 +49,7 @@ evacuated_by() {
     ${shellWord(printEvacuated(processes))}
 }
 
-said= refused=
+said= refused= evacuated= rounds=0
 pause() {
   [ "$1" = "$said" ] || echo "$1"
   said=$1
@@ -93,8 +93,12 @@ while :; do
       *) down="$down $pod" broken=$pod ;;
     esac
   done
-  evacuated= awaited= needed=$replicas was_refused=$refused refused=
-  [ -z "$down" ] || [ -z "$up" ] || evacuated=$(evacuated_by "$up") || evacuated=
+  awaited= needed=$replicas was_refused=$refused refused=
+  # The question takes processor time from a serving node, so it is rare until a pod is found evacuated.
+  rounds=$((rounds + 1))
+  if [ -z "$down" ] || [ -z "$up" ]; then evacuated=
+  elif [ -n "$evacuated" ] || [ $((rounds % 15)) -eq 1 ]; then evacuated=$(evacuated_by "$up") || evacuated=
+  fi
   for pod in $down; do
     case " $evacuated " in
       *" $pod "*) needed=$((needed - 1)) ;;
