@@ -19,7 +19,7 @@ step_small_containers() {
   echo 3072 >/sys/fs/cgroup/cpu/docker/cpu.shares
   (client heavy-load)
   under_load fault lose_volume
-  dtp verify --timeout 120000
+  dtp verify --timeout 60000
   for node in n1 n2 n3; do
     says '^0 false 512000000$' docker inspect --format '{{.RestartCount}} {{.State.OOMKilled}} {{.HostConfig.Memory}}' "shop-$node-1"
   done
@@ -37,7 +37,9 @@ step_install_earlier() {
   package=old dtp init --for compose --cluster shop
   # That release asks for more open files than some machines allow.
   { echo services:; printf "  %s: { ulimits: { nofile: $(ulimit -Hn) } }\n" n1 n2 n3; } >compose.override.yaml
-  docker compose up --build --wait
+  # Its health check can time out on a busy machine.
+  docker compose up --build --detach
+  await has_members 3
   rm compose.override.yaml
 }
 
