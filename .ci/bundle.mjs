@@ -88,12 +88,12 @@ async function bundle(folder, entries, external) {
   mkdirSync(dir, { recursive: true });
   for (const chunk of output.filter(({ type }) => type === 'chunk')) {
     const code = folder === 'esm' ? chunk.code : withPlainExports(chunk.code);
-    // The simulator never runs in production, and its maps and sources would add a megabyte to the package.
+    // The simulator never runs in production, and its maps, sources and indentation would add a megabyte to the package.
     const isMapped = chunk.map && !chunk.moduleIds.some((id) => id.startsWith(path.join(root, 'node', 'testing')));
     const hinted = withTracingHint(code, chunk);
     writeFileSync(
       path.join(dir, chunk.fileName),
-      isMapped ? hinted : hinted.replace(/^\/\/# sourceMappingURL=.*/m, ''),
+      isMapped ? hinted : hinted.replaceAll(/^(\/\/# sourceMappingURL=.*|\t+)/gm, ''),
     );
     if (isMapped) writeFileSync(path.join(dir, `${chunk.fileName}.map`), reducedMap(chunk));
   }
