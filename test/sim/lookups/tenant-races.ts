@@ -1,7 +1,10 @@
 /** Races of tenants whose window is too short for drawn faults. Each resolves to what has gone wrong. */
 import { tenant, type Database, type Transaction } from '../../../client/index.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
+import { readAt } from '../../../client/ranges/point-read.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { readCopy } from '../../../client/schemas/records.ts';
+import { ticksPerMs } from '../../../client/wire/instants.ts';
 import { simulate } from '../../../node/testing/index.ts';
 
 const org = tenant('org');
@@ -80,6 +83,24 @@ export const tenantRaces = {
       return codeOf(readCopy(routerOf(other), 'org/note', { timeoutMs: 3_000 }));
     });
     return result === 'success' ? ['stale-record: a minority has answered'] : [];
+  },
+
+  'a row of a later page is updated at a version that the group of a global entry has not reached': async () => {
+    const user = org.space<{ team: number }, 'team'>('user', { by: { team: (row) => row.team }, global: ['team'] });
+    const { result } = await simulate({ nodes: 3, replicationFactor: 1 }, async ({ db, sleep }) => {
+      const [keys, missed] = [[0, 1, 2, 3, 4].map((id) => user.in(id)(1)), [] as string[]];
+      await db.setMany(keys.map((key) => [key, { team: 1 }]));
+      for (const key of keys) {
+        await sleep(1_000);
+        const now = await db.set(key, { team: 1 });
+        await readAt(routerOf(db), encodeKey(key), { at: now.version + 900 * ticksPerMs, line: null }, {});
+        const { version } = await db.set(key, { team: 1 });
+        const rows = await db.list(user.by.team.equals(1), { pageSize: 1 }).toArray();
+        if (!rows.some((row) => row.version === version)) missed.push(`stale-row: ${key.join()}`);
+      }
+      return missed;
+    });
+    return result;
   },
 };
 

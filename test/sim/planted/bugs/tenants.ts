@@ -17,7 +17,7 @@ export const tenantBugs: readonly PlantedBug[] = [
   },
   {
     name: 'tenant-rows-not-covered',
-    trial: 'tenantLookups',
+    trial: 'tenantRaces',
     wrong: 'The timestamp of a lookup in tenants does not cover the rows of its later pages.',
     patches: [
       { module: 'client/formats/tenant-keys.ts', in: 'rowPrefixesOf', find: '$tenant === undefined', replace: 'true' },
