@@ -1,5 +1,6 @@
 /** Updates the indexes of the rows that a transaction changes, just before its commit. */
 import { isDeepStrictEqual } from 'node:util';
+import { globalEntryOf } from '../../formats/tenant-keys.ts';
 import { otherFormOf, type IndexEntry } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
@@ -100,8 +101,12 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
         if (!oversizedBefore.some(({ details }) => isDeepStrictEqual(details, error.details))) throw error;
       await Promise.all(
         obsolete.map(async ([encoded, entry]) => {
-          if (entry.isGlobal === true) return releaseGlobal(tx, encoded, entryValue(row, null));
-          if (!entry.index.isUnique || (await holderOf(tx, entry)) === row) return tx.delete(entry.key);
+          if (entry.isGlobal === true) return;
+          if (!entry.index.isUnique || (await holderOf(tx, entry)) === row) {
+            // Only with the local entry: a release renews the copy of another row, which a migration would then keep.
+            if (entry.index.isGlobal) releaseGlobal(tx, globalEntryOf(encoded), entryValue(row, null));
+            return tx.delete(entry.key);
+          }
           // The row may have been written before the index became unique.
           const other = otherFormOf(encoded, row);
           if (other !== undefined) tx.delete(decodeParts(other));
