@@ -56,6 +56,7 @@ export class Attempt<Tx> {
   /** Not typed by `Tx`: a subclass of the transaction must stay assignable to it. */
   readonly #before: Record<Stage, BeforeCommit<never>[]> = { write: [], rows: [], prepare: [] };
   readonly #after: AfterOutcome[] = [];
+  #beforeFailure: (() => Promise<void>)[] | undefined;
   #state: 'open' | 'preparing' | 'sealed' | 'over' = 'open';
   #ending: AbortController | undefined;
 
@@ -106,6 +107,16 @@ export class Attempt<Tx> {
    */
   retry(cause: unknown): void {
     if (this.#state === 'open' || this.#state === 'preparing') this.#owner.retryAttempt(cause);
+  }
+
+  /** Runs the hook if the function has thrown. It calls `retry` if a read that the nodes cannot validate is stale. @internal */
+  beforeFailure(hook: () => Promise<void>): void {
+    (this.#beforeFailure ??= []).push(hook);
+  }
+
+  /** Undefined if there are none. @internal */
+  runFailureHooks(): Promise<unknown> | undefined {
+    return this.#beforeFailure && Promise.all(this.#beforeFailure.map((hook) => hook()));
   }
 
   /** @internal */

@@ -276,13 +276,13 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     });
   }
 
-  #afterExpiry(next: () => void): void {
+  #afterExpiry(next: () => void, checks?: Promise<unknown>): void {
     const snapshot = this.#lists?.snapshot;
-    if (snapshot?.hasExpiredKeys !== true) return next();
+    if (snapshot?.hasExpiredKeys !== true && checks === undefined) return next();
     const phase: Phase = { at: 'completing' };
     this.#phase = phase;
-    const deleted = snapshot.deleteExpiredKeys(this.currentAttempt().signal);
-    deleted.then(() => this.#phase === phase && next(), (error: unknown) => this.#phase === phase && this.#reject(error));
+    const done = Promise.all([checks, snapshot?.hasExpiredKeys === true && snapshot.deleteExpiredKeys(this.currentAttempt().signal)]);
+    done.then(() => this.#phase === phase && next(), (error: unknown) => this.#phase === phase && this.#reject(error));
   }
 
   /** Such an attempt needs no validation. A hook before the commit counts as a write, because it may make one. */
@@ -329,7 +329,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     if (this.#onlyReadsSnapshot || this.#footprint.excess !== null) return this.#reject(thrown);
     // What may succeed unchanged comes from nodes that could not answer, and not from what was read.
     if (thrown instanceof DtpError && thrown.retryable) return this.#reject(thrown);
-    if (this.#lists?.hasLostInstant !== true) return this.#afterExpiry(() => this.#failIfTrue(thrown));
+    if (this.#lists?.hasLostInstant !== true) return this.#afterExpiry(() => this.#failIfTrue(thrown), this.#hooks?.runFailureHooks());
     this.#giveUpReservation();
     this.#tryAgain(AbortReason.stale, nothingCarried, { cause: thrown });
   }

@@ -29,14 +29,15 @@ export async function validateLookup(
   // The nodes refuse a commit that writes if another version is in force by then.
   tx.claimForDefinition(space, trust.inForce ?? (trust.state as BuiltState).version);
   if (tx.moment.at !== NEWEST) return;
+  // A transaction that only reads, or that throws, takes effect after its last read.
+  const isCurrent = async (): Promise<boolean> =>
+    isStillTrusted(router, trust) ||
+    (await readTrust(router, lookup, present, { signal: attempt.signal }))?.version === trust.version;
+  attempt.beforeFailure(async () => {
+    if (!(await isCurrent())) runAgain();
+  });
   attempt.beforeCommit('rows', async (closing) => {
-    // A transaction that only reads takes effect now, after its last read.
-    const calls = (): { signal: AbortSignal } => ({ signal: attempt.signal });
-    if (
-      !isStillTrusted(router, trust) &&
-      (await readTrust(router, lookup, present, calls()))?.version !== trust.version
-    )
-      return runAgain();
+    if (!(await isCurrent())) return runAgain();
     if (!joinedAttempts.has(attempt)) return;
     // A hold can outlast the version that it has claimed, so it holds the state too.
     if (!serves(await closing.get(index.stateKey), lookup)) runAgain();

@@ -102,6 +102,12 @@ export const tenantRaces = {
     });
     return result;
   },
+
+  'an index is dropped between a lookup and a read after which the function throws': () =>
+    overtakenLookup(async (tx, overtake) => {
+      await overtake();
+      if ((await tx.get('written')) === true) throw new Error('the written note was not found');
+    }),
 };
 
 export function tryTenantRaces(seed: number): Promise<string[]> {

@@ -110,6 +110,19 @@ export const tenantBugs: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'lookup-unchecked-after-throw',
+    trial: 'tenantRaces',
+    wrong: 'The error of a transaction’s function may rest on a lookup in a dropped index.',
+    patches: [
+      {
+        module: 'client/transaction/transaction-run.ts',
+        in: '#threw',
+        find: 'this.$hooks?.runFailureHooks()',
+        replace: 'undefined',
+      },
+    ],
+  },
+  {
     name: 'new-entries-deleted',
     trial: 'tenantRaces',
     wrong: 'The deletion of a tenant also takes the entries of rows that were created meanwhile.',
