@@ -4,6 +4,7 @@ import {
   decodeSpaceRecord,
   encodeSpaceRecord,
   isSpaceRow,
+  prefixesOfSpace,
   spaceIdOfKey,
   spaceKeyPrefix,
   spaceNameOfId,
@@ -30,7 +31,7 @@ import type { ReadEntry } from '../commit/reads/quorum-reads.ts';
 import type { Ledger as TransactionTable } from '../commit/replica/ledger.ts';
 import type { TxnRecord } from '../commit/replica/record.ts';
 import { stampOf, type SpaceRule, type SpaceRules } from '../commit/space-rules.ts';
-import { ClusterRows, type ClusterRowsOptions } from '../ledger/cluster-rows.ts';
+import { ClusterRows, type ClusterRowsOptions, type RowPage } from '../ledger/cluster-rows.ts';
 import { Tasks, wait, type Task, type TasksOptions } from '../ledger/tasks.ts';
 import { levelRefusal, type LevelSources } from '../membership/level-refusal.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -135,7 +136,7 @@ export class SchemaService implements SpaceRecords {
     };
     this.#requests++;
     this.#tasks.run(
-      this.#answer(message),
+      this.#answer(client, message),
       ({ version, value }) => respond([Tag.spaceIs, request, version, shownTo(client, id, value)]),
       ({ code, message: why }) => respond([Tag.failed, request, code, why]),
     );
@@ -173,7 +174,7 @@ export class SchemaService implements SpaceRecords {
     return levelRefusal(this.#options, levelOfSchemaVersions, 'A schema version');
   }
 
-  *#answer(message: SpaceRequest): Task<ReadEntry> {
+  *#answer(client: Client, message: SpaceRequest): Task<ReadEntry> {
     if (message[0] === Tag.restoreSpaces) return yield* this.#restore(fieldsOf(message));
     if (this.#isClosed) throw new DtpError('unavailable', 'the cluster is closed while it is restored or loaded');
     const { space: id } = fieldsOf(message);
@@ -183,9 +184,26 @@ export class SchemaService implements SpaceRecords {
     if (message[0] === Tag.spaceWanted) return stored;
     const { seen, record } = fieldsOf(message);
     if (stored.version !== seen) throw new DtpError('conflict', 'the record of the space was changed concurrently');
+    const isHidden = prefixesOfSpace(id).some((prefix) => client.mayRead?.(prefix) === false);
+    if (stored.value === null && isHidden && this.#options.spaceRules.isTenant(tenantIdOf(id)))
+      yield* this.#requireUnused(id);
     if (record !== null) stored = yield* this.#write(id, stored, decodeSpaceRecord(record));
     if (stored.value !== null) yield* this.#untilEnforced(id, stored.version);
     return stored;
+  }
+
+  /** The record of a space in tenants would lock an ordinary space of that name, which this client has no right to see. */
+  *#requireUnused(id: SpaceId): Task<void> {
+    for (const prefix of prefixesOfSpace(id))
+      for (let from: Key | null = prefix; from !== null;) {
+        const page: RowPage = yield* this.#rows.page({ from, to: `${prefix}\xff` });
+        if (page.rows.length > 0)
+          throw new DtpError(
+            'change-refused',
+            `"${spaceNameOfId(id)}" is the name of a space outside tenants; choose another`,
+          );
+        from = page.next;
+      }
   }
 
   /** Also learns the record, in case this node has missed the notice. */

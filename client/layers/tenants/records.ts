@@ -51,8 +51,14 @@ export async function reserveNames(
 ): Promise<void> {
   if (tenant === undefined) return;
   // An ordinary space with a slash in its name would share the record and the global entries.
-  if ((await contentOfSpace(router, rowsOfSpace({ name }), present, calls)) === 'rows') throw nameClash(name);
+  const content = await contentOfSpace(router, rowsOfSpace({ name }), present, calls);
+  if (content === 'rows') throw nameClash(name);
   await reserveName(router, tenant.name, calls);
+  if (content !== 'forbidden') return;
+  // The node looks instead, before a migration closes that space's indexes. A user who may not even ask is refused later.
+  await changeRecord(router, name, () => undefined, calls).catch((error: unknown) => {
+    if (!(error instanceof DtpError) || error.code !== 'not-allowed') throw error;
+  });
 }
 
 /**
