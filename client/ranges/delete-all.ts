@@ -4,6 +4,8 @@
  * Nodes store keys in the order of their hashes. So the keys of many pages are sorted in that order first: a batch then
  * involves few partitions and one replica group, and a checkpoint rewrites few pages of the table.
  */
+import { isErasureKey } from '../formats/tenant-keys.ts';
+import { inspect } from '../inspect.ts';
 import { decodeParts } from '../keys/key-parts.ts';
 import { encodeKey, type EncodedKey, type Key, type KeyPart } from '../keys/keys.ts';
 import { inSpace } from '../keys/space.ts';
@@ -11,6 +13,7 @@ import { flagOf, invalid, refuseUnknown, type WriteOptions } from '../options.ts
 import type { Router } from '../connection/routing.ts';
 import type { Transaction } from '../transaction/transaction.ts';
 import { DtpError } from '../wire/errors.ts';
+import { familyOf } from '../wire/placement/families.ts';
 import { endOfKeys } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
 import { inTableOrder } from '../wire/placement/table-order.ts';
@@ -97,6 +100,7 @@ export async function deleteAll(
   const deletePages = async (): Promise<number> => {
     for (let keysMax = stepKeysMax; !pager.isDone; keysMax *= windowGrowth) {
       const keys = inTableOrder(await nextKeys(pager, keysMax), router.view.partitions, (key) => key);
+      refuseErasures(keys, everything && familyOf(range.from) === familyOf(range.to) ? familyOf(range.from) : null);
       await inParallel(inSlices(keys, batchKeys), batchesAtOnce, (batch) => inHalves(batch, deleteSome));
     }
     const check = { timeoutMs: each.timeoutMs, signal: each.signal, wasEmpty: deleted === 0 };
@@ -111,6 +115,16 @@ export async function deleteAll(
 export function deletionProgress(deleted: number, uncertain = 0): Progress {
   const summary = `deleteAll deleted ${deleted} of the keys${uncertain === 0 ? '' : `, and perhaps ${uncertain} more`}`;
   return { hasChanged: deleted + uncertain > 0, summary, counts: { deleted } };
+}
+
+/** Deleting its mark opens an erased tenant to late writers. `confirmed` is the one tenant for which the caller wants that. */
+function refuseErasures(keys: readonly EncodedKey[], confirmed: EncodedKey | null): void {
+  const mark = keys.find((key) => isErasureKey(key) && familyOf(key) !== confirmed);
+  if (mark === undefined) return;
+  const [tenant] = decodeParts(mark);
+  const message = `The tenant ${inspect(tenant)} is erased, and deleting this range would open it to writes again.`;
+  const advice = `If that is intended, delete the prefix ${inspect([tenant])} with the option everything.`;
+  throw new DtpError('tenant-erased', message, { tenant, advice });
 }
 
 /** A variable that is accidentally undefined must not widen the range. One of several bounds may be left open. */

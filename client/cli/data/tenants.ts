@@ -29,12 +29,20 @@ export function parseTenant(text: string): TenantSelector {
       'usage',
     );
   if (!isJson && looksNumeric(id[0])) {
-    const [asNumber, asText] = [formatKey([name, Number(id[0])]), formatKey([name, id[0]])];
+    // Rounded, a long id would be that of another tenant.
+    const number = id[0].includes('.') || Number.isSafeInteger(Number(id[0])) ? Number(id[0]) : BigInt(id[0]);
+    const [asNumber, asText] = [formatKey([name, number]), formatKey([name, id[0]])];
     throw new InputError(
       `the id in ${text} could be a number or text; use --tenant '${asNumber}' or '${asText}'`,
       'usage',
     );
   }
+  // Several parts, stray quotes or the end of a line would select an empty tenant, whose erasure succeeds.
+  if (!isJson && /^[\s"'[]|\s$|:/.test(id[0]))
+    throw new InputError(
+      `the id would be one text, with its colons, quotes and spaces; if that is intended, use --tenant '${formatKey([name, id[0]])}'`,
+      'usage',
+    );
   return tenant(name)(...id);
 }
 

@@ -15,6 +15,7 @@ import { requireTenant, tenantOf } from '../../keys/tenant-selector.ts';
 import { refuseUnknown, type OperationOptions } from '../../options.ts';
 import { reportingProgress } from '../../partial-work.ts';
 import { deleteOptionsOf, deletionProgress, type DeleteAllOptions } from '../../ranges/delete-all.ts';
+import { firstKeyIn } from '../../ranges/point-read.ts';
 import { scan, type StoredRow } from '../../ranges/scan.ts';
 import type { Conditions, Selector } from '../../ranges/selector.ts';
 import { inHalves, inParallel, inSlices } from '../../ranges/steps.ts';
@@ -53,6 +54,7 @@ export async function erase(db: Handle, tenant: unknown, options: EraseOptions =
   refuseUnknown(options, eraseOptionNames, 'the options of erase');
   const { each, onProgress } = deleteOptionsOf(options);
   await reserveName(routerOf(db), family[0] as string, each);
+  await requireWholeId(db, family, each);
   const mark = [family, tenantMark];
   // With a read, a lost attempt gets a reservation ahead of the tenant's writers.
   await db.transaction(async (tx) => (await tx.get(mark)) ?? tx.set(mark, true), untilDeadline(each));
@@ -65,6 +67,20 @@ export async function erase(db: Handle, tenant: unknown, options: EraseOptions =
       counts: { deleted: deletion.deleted },
     }),
   );
+}
+
+/** Otherwise the erasure of a customer that is split into several tenants would succeed, and delete nothing. */
+async function requireWholeId(db: Handle, family: TenantFamily, calls: OperationOptions): Promise<void> {
+  const [router, own] = [routerOf(db), encodeKey([family])];
+  if ((await firstKeyIn(router, { from: own, to: `${own}\xff` }, calls)) !== undefined) return;
+  // The family's own keys continue with a zero byte.
+  const stem = own.slice(0, -1);
+  const longer = await firstKeyIn(router, { from: `${stem}\x01`, to: `${stem}\xff` }, calls);
+  if (longer === undefined) return;
+  const message =
+    `tenant: ${inspect(family)} has no rows, but is the beginning of ${inspect(decodeParts(longer)[0])}. ` +
+    'Nothing was erased. Erase each tenant by its whole id.';
+  throw new DtpError('invalid-argument', message, { argument: 'tenant', value: family });
 }
 
 export async function deleteTenant(db: Handle, family: TenantFamily, options: DeleteAllOptions = {}): Promise<number> {

@@ -78,6 +78,11 @@ it('refuses a selector that is ambiguous, incomplete or mistyped', async () => {
   for (const word of ['org', 'org:', ':acme', '', '["org"]', '[["org","acme"]]'])
     expect(await dtp('erase', '--tenant', word, '--yes')).toMatchObject(says(64, 'a name and an id'));
   expect(await dtp('erase', '--tenant', 'org:17', '--yes')).toMatchObject(says(64, `'["org",17]' or '["org","17"]'`));
+  expect(await dtp('erase', '--tenant', 'org:9007199254740993')).toMatchObject(
+    says(64, '{"$bigint":"9007199254740993"}'),
+  );
+  for (const word of ['org:acme\r', 'org: acme', 'org:"17"', 'org:acme:eu'])
+    expect(await dtp('erase', '--tenant', word, '--yes')).toMatchObject(says(64, 'would be one text'));
   expect(await dtp('erase', ...acme, '--tenant', 'org:acme2')).toMatchObject(says(64, 'only once'));
   for (const command of ['list', 'count', 'watch', 'export', 'delete', 'erase', 'usage'])
     expect(await dtp(command, '--tenant', 'cart:bob')).toMatchObject(says(65, 'no tenants named cart'));
@@ -110,7 +115,8 @@ it('imports one tenant of a file, or all, with their indexes', async () => {
   await db.erase(app.org(17));
   expect(await defined('import', file)).toMatchObject(says(5, '["org",17] is erased; nothing was written'));
   expect(await db.count(app.org('acme'))).toBe(0);
-  await dtp('delete', '--prefix', '[["org",17]]');
+  expect(await dtp('delete', '--prefix', '[["org",17]]')).toMatchObject(says(5, 'would open it to writes'));
+  await dtp('delete', '--prefix', '[["org",17]]', '--everything');
   expect(await defined('import', file)).toMatchObject(prints('4 keys added'));
 });
 
