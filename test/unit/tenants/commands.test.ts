@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { tenantMark } from '../../../client/formats/tenant-keys.ts';
 import { listBackups } from '../../../client/index.ts';
 import { featureFamily } from '../../../client/keys/feature-keys.ts';
+import { runInProcess } from '../cli/in-process.ts';
 import { project } from '../cli/project.ts';
 import { opened } from '../embedded/helpers.ts';
 
@@ -286,4 +287,20 @@ it('usage names tenants, their spaces and their indexes', async () => {
   });
   expect(await db.usage({ tenant: org('acme'), space: 'ticket' })).toMatchObject({ keys: 4, isComplete: true });
   expect((await dtp('usage', ...acme)).stdout).toMatch(/largest tenants.*\norg:acme +7 .*\n\nTotal: 7 keys/);
+});
+
+it('a restored cluster keeps its erasures and its global values', async () => {
+  const { db, org, user, dtp, file } = await service();
+  await db.erase(org('acme'));
+  await dtp('backup', file('backup'));
+  expect(await runInProcess(['restore-cluster', file('backup'), '--data', file('restored')])).toMatchObject({
+    code: 0,
+  });
+  const restored = await opened(file('restored'));
+  const write = (id) => restored.set(user.in(id)(2), { mail: 'ann@17', desk: 2 });
+  await expect(write('acme2')).rejects.toMatchObject({ code: 'unique-violation' });
+  expect(await restored.erase(org(17))).toBe(2);
+  await expect(write('acme')).rejects.toMatchObject({ code: 'tenant-erased' });
+  await write('acme2');
+  expect(await restored.reindex(user, { dryRun: true })).toEqual({ rows: 2, added: 0, removed: 0 });
 });

@@ -1,6 +1,7 @@
 /** Global values and erasures under interruptions, plain selectors and unusual ids. */
 import { describe, expect, it } from 'vitest';
 import { featurePrefix, space, tenant } from '../../../client/index.ts';
+import { strand } from '../../sim/planted/held-keys.ts';
 import { run, warningsOf } from '../schemas/programs.ts';
 import { found, globalEntries, open, org, tally, ticket, user } from './desk.ts';
 
@@ -128,6 +129,16 @@ describe('an erasure', () => {
         expect(await db.erase(org(id))).toBe(1);
         await expect(db.set(user.in(id)(2), { email: 'late' })).rejects.toMatchObject(erased);
       }
+    }));
+
+  it('waits for a write that another database decides, and then deletes it', () =>
+    run(async ({ db }) => {
+      await db.migrate(user);
+      await db.set(tally.in('a')(1), 1);
+      const held = await strand(db, (tx) => tx.set(user.in('a')(1), { email: 'x' }));
+      await expect(db.erase(org('a'), { timeoutMs: 900 })).rejects.toMatchObject({ code: 'deadline-exceeded' });
+      await held.report('commit');
+      expect([await db.erase(org('a')), await globalEntries(db)]).toEqual([2, 0]);
     }));
 
   it('reaches watches, and a node that was down brings nothing back', () =>
