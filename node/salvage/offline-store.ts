@@ -56,7 +56,8 @@ export class OfflineStore {
     const nowMs = (): number => runtime.clock.monotonicMs();
     const common = { topology: this.topology, store, nowMs, outcomeRetentionMs: config.timing.outcomeRetentionMs };
     this.#views = new ViewAdoption({ ...common, stored });
-    this.ledger = new Ledger({ ...common, clock: this.clock });
+    // A decided body may hold the only surviving copy of the transaction's writes in other replica groups.
+    this.ledger = new Ledger({ ...common, clock: this.clock, keepsBodies: true });
   }
 
   /** Replays the journal. Rejects with StoreError. */

@@ -1,7 +1,7 @@
 /**
  * Bounds the memory of decided transactions. One idle client can hold the watermark back for thousands of them, and their
- * records stay until it passes. A decided record needs no body, and has none after a checkpoint and a restart: it only
- * spares a replica that missed the writes a repair.
+ * records stay until it passes. In a running node, a decided record needs no body, and has none after a checkpoint and a
+ * restart: it only spares a replica that missed the writes a repair.
  */
 import { UNDECIDED } from '../../../client/wire/messages/transaction.ts';
 import { withinMemory } from '../../runtime/memory-share.ts';

@@ -28,6 +28,8 @@ export interface LedgerOptions {
   readonly clock: HybridClock;
   readonly nowMs: () => number;
   readonly outcomeRetentionMs: number;
+  /** Keeps the bodies of all decided records, whatever memory they take. */
+  readonly keepsBodies?: boolean;
   /** Whether the range may have changed on this replica since it was listed. By default always true. */
   readonly isStale?: (range: ListedRange, allowance: Allowance) => boolean;
 }

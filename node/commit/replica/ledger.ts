@@ -52,15 +52,16 @@ export class Ledger implements JournalOwner {
   readonly #clock: HybridClock;
   readonly #nowMs: () => number;
   readonly #retained: RetainedOutcomes;
-  readonly #decidedBodies = new DecidedBodies(this.histories, () => this.#nowMs());
+  readonly #decidedBodies: DecidedBodies | null;
   readonly readWatermarks: ReadWatermarks;
   readonly rangeLocks: RangeLocks;
 
-  constructor({ topology, store, clock, nowMs, outcomeRetentionMs, isStale = () => true }: LedgerOptions) {
+  constructor({ topology, store, clock, nowMs, outcomeRetentionMs, keepsBodies = false, isStale = () => true }: LedgerOptions) {
     this.#topology = topology;
     this.#store = store;
     this.#clock = clock;
     this.#nowMs = nowMs;
+    this.#decidedBodies = keepsBodies ? null : new DecidedBodies(this.histories, nowMs);
     this.rangeLocks = new RangeLocks(this, isStale);
     this.#retained = new RetainedOutcomes(outcomeRetentionMs);
     this.readWatermarks = new ReadWatermarks(topology.present.view.partitions);
@@ -301,7 +302,7 @@ export class Ledger implements JournalOwner {
         return accept(txn, readAccepted(record));
       case Kind.outcome: {
         const { decision, body, others } = readOutcome(record);
-        if (txn.body !== null) this.#decidedBodies.makeRoomFor(txn.body);
+        if (txn.body !== null) this.#decidedBodies?.makeRoomFor(txn.body);
         this.#decide(txn, decision, txn.body ?? body);
         return this.#indexMembers(txn, others);
       }
