@@ -46,8 +46,8 @@ import type { Guard } from './runtime/port/guarded-port.ts';
 import { parseListenAddress, type ListenAddress } from './runtime/port/listen-address.ts';
 import { whileReading } from './runtime/lmdb-table.ts';
 import { makeLog } from './runtime/log.ts';
-import { isInMemory, limitFault, warnOfMeans } from './runtime/machine.ts';
-import { memoryLimitBytes, memoryShareOf } from './runtime/memory-limit.ts';
+import { addressSpaceFault, isInMemory, warnOfMeans } from './runtime/machine.ts';
+import { memoryFault, memoryLimitBytes, memoryShareOf } from './runtime/memory-limit.ts';
 import { setMemoryShare } from './runtime/memory-share.ts';
 import { say } from './runtime/output.ts';
 import { probeAddress } from './runtime/port/probe-address.ts';
@@ -221,6 +221,7 @@ async function main(): Promise<void> {
       + `to start a new cluster without them, delete ${mark?.file}.`);
   }
   const { config, url } = asMember(standing, given, args);
+  if (config.view.members.length > 1 && from === undefined) requireMemory(placeAt(url));
   if (args.isDryRun) return dryRun(placeAt(url), config);
   if (from === undefined) {
     // That file is kept by `dtp up`, and names the founders for ever.
@@ -281,9 +282,15 @@ const failureAt = ({ id, directory, listenAt }: Place, damage?: DamageHandler) =
   return end(ending, `node ${id} did not start: ${words}`);
 };
 
+/** A node with data only warns. Its load may fit the limit, and a refusal would turn an upgrade into an outage. */
+function requireMemory({ id, directory }: Place): void {
+  const fault = hasData(directory) ? null : memoryFault(memoryLimitBytes());
+  if (fault !== null) end('configuration', `node ${id} did not start: ${fault}`);
+}
+
 /** Tries the address, and takes the data directory. */
 async function claim(place: Place): Promise<DirectoryLock> {
-  const fault = limitFault();
+  const fault = addressSpaceFault();
   if (fault !== null) end('configuration', `node ${place.id} did not start: ${fault}`);
   await probeAddress(place.listenAt).catch(failureAt(place));
   orElse(() => keepToOwner(place.directory), failureAt(place));
@@ -292,6 +299,7 @@ async function claim(place: Place): Promise<DirectoryLock> {
 
 /** A cluster that has admitted a node waits for it: what would keep it from starting is better known before. */
 async function vet(place: Place): Promise<void> {
+  requireMemory(place);
   const lock = await claim(place);
   await lock.release({ remove: true });
   orElse(() => checkRights(place.directory), failureAt(place));

@@ -40,10 +40,8 @@ export function connectionsMax(): number {
   return Math.max(0, limitOf('open_files') - openFilesReserved);
 }
 
-/** A message with cause and remedy if the address space or the memory is too small for a node, or null. */
-export const limitFault = (): string | null => addressSpaceFault() ?? memoryFault(memoryLimitBytes());
-
-function addressSpaceFault(): string | null {
+/** A message with cause and remedy if the address space is too small for a node, or null. */
+export function addressSpaceFault(): string | null {
   // Node.js 20 reports bytes under this name. It could not have started with very few bytes, so a small number means
   // kbytes.
   const reported = limitOf('virtual_memory_kbytes');
@@ -61,6 +59,8 @@ export function isInMemory(directory: string): boolean {
 /** Warns at startup of limits that could stop the node weeks later. `bytes`: the memory that the settings allow. */
 export function warnOfMeans(log: Log, bytes: number): void {
   const memoryBytes = memoryLimitBytes();
+  const fault = memoryFault(memoryBytes);
+  if (fault !== null) log.warn({ memoryBytes }, fault);
   if (bytes > memoryBytes) log.warn({ bytes, memoryBytes }, 'the store settings allow more memory than is available');
   const threads = Number(process.env['UV_THREADPOOL_SIZE'] ?? threadsMin);
   if (threads < threadsMin)

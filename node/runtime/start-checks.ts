@@ -4,7 +4,7 @@ import { get } from 'node:http';
 import path from 'node:path';
 import { hasData } from '../../client/config/view-note.ts';
 import type { NodeEnding } from './exit-codes.ts';
-import { limitFault } from './machine.ts';
+import { addressSpaceFault } from './machine.ts';
 import type { ListenAddress } from './port/listen-address.ts';
 import { probeAddress } from './port/probe-address.ts';
 import { runningNode } from './restart-check.ts';
@@ -22,7 +22,7 @@ const probeTimeoutMs = 5_000;
 
 /** Null if there is none. Rejects with the system's error for an unusable address or directory. */
 export async function machineProblem(resources: Resources): Promise<Problem | null> {
-  const limit = limitFault();
+  const limit = addressSpaceFault();
   if (limit !== null) return ['configuration', limit];
   await checkAddress(resources);
   return directoryProblem(resources.directory);
