@@ -13,6 +13,7 @@ import { keyFilesOf } from './master-keys.ts';
 import { bytesOf, coresOf } from './settings.ts';
 import {
   defaultPort,
+  escaped,
   hostOf,
   packageFolder,
   portOf,
@@ -76,7 +77,7 @@ export const compose: ContainerTarget = {
 };
 
 const probeOf = ({ id, url }: Address): string =>
-  `    ${id}) docker compose exec -T ${id} ${readyCommand([portOf(url)])
+  `    ${id}) docker compose exec -T ${id} timeout 30 ${readyCommand([portOf(url)])
     .map(shellWord)
     .join(' ')} ;;`;
 
@@ -111,12 +112,21 @@ for node in $nodes; do
   else unready="$unready $node"
   fi
 done
-# A new cluster needs all nodes at once. Those that are not ready come next, because the update may be their repair.
-[ -z "$stopped" ] || docker compose up --wait $stopped
+# A new cluster needs all nodes at once.
+[ -z "$stopped" ] || docker compose up --detach $stopped
+# Those that are not ready come next, because the update may be their repair. They may still vote, so each waits for
+# those before it. That wait is limited, because a node cannot become ready without a majority.
+started=$stopped
 for node in $unready; do
+  pauses=0
+  for each in $started; do
+    until is_ready "$each" || [ $((pauses += 1)) -gt 45 ]; do sleep 2; done
+  done
+  if is_ready "$node"; then ready="$ready $node"; continue; fi
   docker compose up --detach "$node"
-  await "$node"
+  started="$started $node"
 done
+[ -z "$stopped" ] || docker compose up --wait $stopped
 for node in $ready; do
   await $nodes
   docker compose up --detach "$node"
@@ -234,6 +244,3 @@ const bind = (name: string, target: string): object => ({
   read_only: true,
   bind: { create_host_path: false },
 });
-
-/** Compose substitutes variables in all values. */
-const escaped = (text: string): string => text.replaceAll('$', () => '$$');

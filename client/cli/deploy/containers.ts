@@ -49,7 +49,7 @@ export async function generateContainers(
     const earlier = { ...given, settings: before, options: { gateway: scrapesGateway(path.join(folder, scrapeFile)) } };
     refuseToLoseEdits(folder, generated.files, (name, present) =>
       record === null
-        ? originalOfEarlier(generate(earlier).files)(name, present)
+        ? originalOfEarlier(folder, generate(earlier).files)(name, present)
         : linesOf(name, record.files[name] ?? ''),
     );
   }

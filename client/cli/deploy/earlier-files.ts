@@ -1,8 +1,9 @@
-/** Reads a folder of 0.4.0 or 0.5.0, which stored neither its settings nor what it had generated. */
+/** Reads a folder of 0.3.0 to 0.5.0, which stored neither its settings nor what it had generated. */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import path from 'node:path';
 import { linesOf, textIn, type Original } from './edits.ts';
+import { scrapeFile } from './prometheus.ts';
 import { isSetting, type Settings } from './settings.ts';
 import type { GeneratedFile } from './target.ts';
 
@@ -38,6 +39,7 @@ export function idsOfCertificates(folder: string): string[] {
 
 /** Lines that only those releases wrote, or that depend on who generated the files and where. */
 const formerLines = [
+  /^# Written by dtp init .* kubectl apply -k \.$/,
   /\.image: dtp-cluster:0\.\d\.0$/,
   /: \S+\) exec dtp node --id "\$POD" --listen :\d+ \S+ \/data --json( --(processes|url|join|machine) \S+| --no-url-check)* ;;$/,
   /\.(test|exec\.command)\[\]: (node|-e|fetch\('http.*|Promise\.all\(\["http.*)$/,
@@ -54,8 +56,13 @@ const laterLines = [
   /\[node\]\.command\[\]: /,
 ];
 
-/** The digests of their update.sh and prometheus-alerts.yaml, without the lines that depend on the cluster. */
+/** Lines that 0.3.0 lacks too. */
+const linesSinceFourth = /^# Written by dtp init |\.(ulimits\.core|unhealthyPodEvictionPolicy|updateStrategy\.type): /;
+
+/** The digests of their Dockerfile, update.sh and prometheus-alerts.yaml, without the lines that depend on the cluster. */
 const formerDigests: readonly string[] = [
+  '6b97a3ba38176d6b',
+  'e3ffed8ff6ec139a',
   'c306a933c68819d9',
   '144dd304b24141bb',
   '2d629b2e8c6c1cb3',
@@ -67,15 +74,36 @@ function digestOf(lines: readonly string[]): string {
   return createHash('sha256').update(constant.join('\n')).digest('hex').slice(0, 16);
 }
 
-/** `files` are those that this release generates from `settingsOfFiles`. */
-export function originalOfEarlier(files: readonly GeneratedFile[]): Original {
+/** The containers or pods that the configuration listed when these files were generated. */
+function hostsIn(read: (name: string) => string): string[] {
+  const pods = /(\S+)\) exec dtp node/.exec(read('cluster.yaml'))?.[1]?.split('|');
+  return (
+    pods ?? linesOf(scrapeFile, read(scrapeFile)).flatMap((line) => /\.targets\[\]: (.*):\d+$/.exec(line)?.[1] ?? [])
+  );
+}
+
+/** `files` are those that this release generates from `settingsOfFiles`. The configuration may have other members by now. */
+export function originalOfEarlier(folder: string, files: readonly GeneratedFile[]): Original {
   const matches = (patterns: readonly RegExp[], line: string): boolean => patterns.some((each) => each.test(line));
+  const presentText = (name: string): string => textIn(folder, name) ?? '';
+  const generatedText = (name: string): string => files.find((each) => each.name === name)?.content.toString() ?? '';
+  const isThird = presentText('Dockerfile').includes('npm pkg delete devDependencies');
+  const later = isThird ? [...laterLines, linesSinceFourth] : laterLines;
+  const [before, after] = [hostsIn(presentText), hostsIn(generatedText)];
+  const isOnlyOf = (hosts: string[], others: string[], line: string): boolean => {
+    const id = /(?:^services\.|: certs\/|\.targets\[\]: )([\w-]+)[.:]/.exec(line)?.[1] ?? '';
+    const isOn = (host: string): boolean => id === host || id.startsWith(`${host}-`);
+    // A container that joins was added by the user.
+    return hosts.some(isOn) && !others.some(isOn) && !line.endsWith('--join');
+  };
   return (name, present) => {
     if (formerDigests.includes(digestOf(present))) return present;
-    const generated = linesOf(name, files.find((each) => each.name === name)?.content.toString() ?? '');
+    const generated = linesOf(name, generatedText(name)).map((line) =>
+      line.replace(/(?<=^StatefulSet.spec.replicas: )\d+/, `${before.length}`),
+    );
     return [
-      ...generated.filter((line) => present.includes(line) || !matches(laterLines, line)),
-      ...present.filter((line) => matches(formerLines, line)),
+      ...generated.filter((line) => present.includes(line) || !(matches(later, line) || isOnlyOf(after, before, line))),
+      ...present.filter((line) => matches(formerLines, line) || isOnlyOf(before, after, line)),
     ];
   };
 }

@@ -95,6 +95,9 @@ export const relativePath = (from: string, to: string): string =>
 export const shellWord = (text: string): string =>
   /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 
+/** Compose substitutes variables in all values, and Kubernetes in commands. */
+export const escaped = (text: string): string => text.replaceAll('$', () => '$$');
+
 /** Written as YAML 1.1, so that names such as `no` are quoted for the parsers that would read them as booleans. */
 export function yamlText(comment: string, ...documents: object[]): string {
   const options = { version: '1.1', lineWidth: 0, aliasDuplicateObjects: false } as const;

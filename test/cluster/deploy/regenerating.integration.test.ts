@@ -2,20 +2,18 @@
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { deploy } from '../../../client/cli/deploy/deploy.ts';
-import { commandOf, fifthRelease, released } from '../../compat/released.ts';
-import { runTool, useProjects } from './folders.ts';
+import { fifthRelease, load, released } from '../../compat/released.ts';
+import { useProjects } from './folders.ts';
 import { validResources } from './kubernetes-schema.ts';
 
 const newProject = useProjects();
 
-/** `first` has the options of the first run, or its flags if that is made by 0.5.0. */
-async function generated(target: string, first: object | string = {}) {
+/** `first` has the options of the first run. With `isEarlier`, 0.5.0 makes that run. */
+async function generated(target: string, { isEarlier = false, ...first } = {}) {
   const project = newProject();
   const again = (options = {}) => deploy(target, { out: project.folder, force: true, ...options });
-  if (typeof first === 'string') {
-    const words = `init --for ${target} --cluster shop --out . ${first}`.split(' ');
-    expect(runTool(['node', commandOf(await released(fifthRelease)), ...words], { cwd: project.folder }).code).toBe(0);
-  } else await again({ cluster: 'shop', ...first });
+  const release = isEarlier ? await load(await released(fifthRelease), 'client/cli/deploy/deploy.js') : { deploy };
+  await release.deploy(target, { out: project.folder, cluster: 'shop', ...first });
   const edit = (name: string, from: string | RegExp, to: string) =>
     project.write(name, project.read(name).replace(from, to));
   return { again, edit, read: project.read, resources: () => validResources(project.read('cluster.yaml')) };
@@ -48,7 +46,7 @@ it('settings and additions to kustomization.yaml survive', async () => {
   });
 });
 
-it.each([{}, '--processes 2 --namespace other --gateway'])(
+it.each([{}, { isEarlier: true, processes: 2, namespace: 'other', gateway: true }])(
   'edits are refused with the difference, after %j',
   async (first) => {
     const { again, edit, read } = await generated('kubernetes', first);
@@ -72,10 +70,14 @@ it.each([{}, '--processes 2 --namespace other --gateway'])(
 );
 
 it('the files of 0.5.0 keep their volume, resources, image and port', async () => {
-  const { again, edit, resources } = await generated(
-    'kubernetes',
-    '--image dtp:1 --processes 2 --namespace x --gateway --encrypt',
-  );
+  const { again, edit, resources } = await generated('kubernetes', {
+    isEarlier: true,
+    image: 'dtp:1',
+    processes: 2,
+    namespace: 'x',
+    gateway: true,
+    encrypt: true,
+  });
   edit('cluster.yaml', 'storage: 20Gi', 'storage: 100Gi\n        storageClassName: fast');
   edit('cluster.yaml', 'memory: 4Gi', 'memory: 9Gi');
   edit('cluster.yaml', /\n/g, '\r\n');
@@ -88,9 +90,33 @@ it('the files of 0.5.0 keep their volume, resources, image and port', async () =
   await again({ image: 'dtp:2' });
   expect(kept()).toEqual(before);
 
-  const compose = await generated('compose', '--port 8101 --gateway');
+  const compose = await generated('compose', { isEarlier: true, port: 8101, gateway: true });
   await compose.again();
   expect(compose.read('compose.yaml')).toContain('127.0.0.1:8103:7101');
+});
+
+it.each([
+  ['compose', 'compose.yaml', 'n'],
+  ['kubernetes', 'kustomization.yaml', 'shop-'],
+])('other members are no edit of the files of 0.5.0 for %s', async (target, file, prefix) => {
+  const [last, next] = (target === 'compose' ? [4, 5] : [3, 4]).map((number) => prefix + number);
+  const entry = new RegExp(`\\{\\s*"id": "${last}"[^}]*\\}`);
+  const [smaller, larger] = [
+    await generated(target, { isEarlier: true, nodes: 4 }),
+    await generated(target, { isEarlier: true, nodes: 4 }),
+  ];
+  smaller.edit('cluster.config.json', new RegExp(`,\\s*${entry.source}`), '');
+  await smaller.again();
+  expect(smaller.read(file)).not.toContain(`${last}.pem`);
+  larger.edit('cluster.config.json', entry, (text) => `${text}, ${text.replaceAll(last, next)}`);
+  await larger.again();
+  expect(larger.read(file)).toContain(`${next}.pem`);
+});
+
+it('an image and a backup location stay text', async () => {
+  const { again, read } = await generated('kubernetes', { backup: 's3://a/$(TMPDIR)' });
+  expect(read('backup.yaml')).toContain('s3://a/$$(TMPDIR)');
+  expect((await again({ image: 'dtp:${TAG}' })).steps).toContain("docker push 'dtp:${TAG}'");
 });
 
 it('a changed file changes the services that mount it', async () => {

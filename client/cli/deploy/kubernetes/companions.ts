@@ -2,7 +2,7 @@
 import { backupGraceSeconds, backupService } from '../backup-service.ts';
 import { gatewayCommand, gatewayPort } from '../gateway.ts';
 import { configFolder } from '../image.ts';
-import type { Deployment } from '../target.ts';
+import { escaped, type Deployment } from '../target.ts';
 import { labelsOf, type Naming } from './naming.ts';
 import { claimOf, mountsOf, podSettings, securityContext, volumesOf } from './pods.ts';
 
@@ -66,7 +66,7 @@ export function backup(deployment: Deployment, naming: Naming, image: string): o
     // With the same name as in the nodes' pods, idle.yaml applies to both.
     name: 'node',
     image,
-    command: ['dtp', ...command],
+    command: ['dtp', ...command.map(escaped)],
     env: Object.entries(variables).map(([variable, value]) => ({ name: variable, value })),
     envFrom: [{ secretRef: { name: `${naming.name}-s3`, optional: true } }],
     terminationMessagePolicy: 'FallbackToLogsOnError',

@@ -141,8 +141,8 @@ function stepsOf(deployment: Deployment, { name, namespace }: Naming, image: str
   const { folder, config, settings } = deployment;
   const context = shellWord(`${packageContext}=${relativePath(folder, packageFolder())}`);
   return [
-    `docker build --build-context ${context} --tag ${image} .`,
-    ...(settings.image === undefined ? [] : [`docker push ${image}`]),
+    `docker build --build-context ${context} --tag ${shellWord(image)} .`,
+    ...(settings.image === undefined ? [] : [`docker push ${shellWord(image)}`]),
     // As one of the resources, the namespace and all in it would be deleted with them.
     ...(namespace === 'default'
       ? []
