@@ -44,5 +44,5 @@ it.each([
   ['stopped late broken', 'n1:0 n3:2 n2:2'],
 ])('from the states %s', (states, expected) => {
   const { code, output } = runTool(['sh', '-c', mocks, 'sh', ...states.split(' ')], { cwd: project.folder });
-  expect([code, output.match(/n\d:\d/g)?.join(' ')], output).toEqual([0, expected]);
+  expect([code, output.match(/n\d:\d/g)?.join(' ')]).toEqual([0, expected]);
 });

@@ -105,7 +105,7 @@ it('a second run follows the configuration, keeps the keys, and replaces outdate
   const before = project.read('deploy/compose/compose.yaml');
   expect(await project.dtp('init', '--for', 'compose')).toMatchObject({
     code: 5,
-    stderr: expect.stringContaining('compose.yaml, prometheus.yaml. None was written'),
+    stderr: expect.stringContaining('compose.yaml, update.sh, prometheus.yaml. None was written'),
   });
   expect(project.read('deploy/compose/compose.yaml')).toBe(before);
   await project.init('compose', '--force');
