@@ -1,7 +1,7 @@
 /** Former names of public types. They were released, so they remain as aliases. */
 import type { Story as Trace } from './admin/trace.ts';
 import type { TraceDecision, TraceEvent, TraceEventKind, TraceMessage, TraceVote } from './admin/trace-event.ts';
-import type { ChangeRequest, JoiningNode, ShapeChangeRequest } from './admin/change-request.ts';
+import type { ChangeRequest, JoiningNode, ShapeChangeRequest } from './admin/membership/change-request.ts';
 import type { ReadTimestamp } from './ranges/instant.ts';
 
 /** @deprecated Use `ChangeRequest`. */

@@ -56,7 +56,7 @@ import { isSwitchPending } from './runtime/recovery-files.ts';
 import { checkRights, keepToOwner } from './runtime/rights.ts';
 import { TableDamaged, TableHalted, type Log } from './runtime/runtime.ts';
 import { clearStage, findPoint, isInterrupted } from './runtime/staging.ts';
-import { probeFlag, probeTable } from './runtime/table-probe.ts';
+import { probeFlag, probeTable } from './runtime/lmdb/table-probe.ts';
 import { end, orElse, startFault } from './process/start-faults.ts';
 import { mappedStack } from './runtime/stack-trace.ts';
 import { discoverCluster, type Given, type Discovery } from './process/discovery.ts';

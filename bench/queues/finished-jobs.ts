@@ -9,7 +9,7 @@ import { partitionOf } from '../../client/wire/placement/placement.ts';
 import { LmdbTable } from '../../node/runtime/lmdb-table.ts';
 import type { Put } from '../../node/runtime/runtime.ts';
 import { TableCopies } from '../../node/runtime/table-copies.ts';
-import { RowSum } from '../../node/store/absence.ts';
+import { RowSum } from '../../node/store/reading/absence.ts';
 import { fanout } from '../../node/store/digests.ts';
 import { checksumOf, slotOf } from '../../node/store/hash.ts';
 import { InventoriedTable } from '../../node/store/inventory.ts';

@@ -6,12 +6,12 @@ import type { MaintenanceWindow } from '../wire/messages/healing.ts';
 import type { VersionedView } from '../wire/placement/full-view-codec.ts';
 import type { FullView } from '../wire/placement/full-view.ts';
 import { planFor, type ChangePlan } from './change-plan.ts';
-import type { ChangeRequest } from './change-request.ts';
-import { waitForChange, type WaitForChangeOptions } from './change-wait.ts';
+import type { ChangeRequest } from './membership/change-request.ts';
+import { waitForChange, type WaitForChangeOptions } from './membership/change-wait.ts';
 import { compact, type Compacted, type CompactOptions } from './compact.ts';
 import { InquiryCall } from './inquiry.ts';
-import { maintenance, type MaintenanceRequest } from './maintenance.ts';
-import { newestView, propose } from './members.ts';
+import { maintenance, type MaintenanceRequest } from './membership/maintenance.ts';
+import { newestView, propose } from './membership/members.ts';
 import { OperatorDecisionCall, type Settled } from './operator-decision.ts';
 import {
   keepPoint,

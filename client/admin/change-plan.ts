@@ -6,8 +6,15 @@ import { groupsIn, shapeOf, type FullView, type Goal, type Shape } from '../wire
 import { successorBy, usesMachines, usesRegions, type Proposal } from '../wire/placement/proposal.ts';
 import { withScheme } from '../wire/transport/scheme.ts';
 import { goalFor, isSameShape, replicasByNode } from './goal.ts';
-import { checkAddress, checkMember, refusal, shapeBefore, shapeFor, type ChangeRequest } from './change-request.ts';
-import { regionRemarks } from './region-remarks.ts';
+import {
+  checkAddress,
+  checkMember,
+  refusal,
+  shapeBefore,
+  shapeFor,
+  type ChangeRequest,
+} from './membership/change-request.ts';
+import { regionRemarks } from './membership/region-remarks.ts';
 
 export interface ChangePlan {
   /** The view that the plan is based on. The plan is valid until another change is proposed. */

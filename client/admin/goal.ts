@@ -15,8 +15,8 @@ import {
   type Shape,
 } from '../wire/placement/full-view.ts';
 import type { Member } from '../wire/placement/view.ts';
-import { Assignment } from './goal-assignment.ts';
-import { circleFor } from './goal-circle.ts';
+import { Assignment } from './membership/goal-assignment.ts';
+import { circleFor } from './membership/goal-circle.ts';
 
 /**
  * A new group in a large chain takes partitions from groups that share no member with it, so all their replicas move.

@@ -26,7 +26,7 @@ import { RawCluster } from './cluster.ts';
 import { temporaryDirectory } from './disk-folder.ts';
 import { BackupFault, TargetBusy, TargetFault } from './fault.ts';
 import { infoOf, inspectAll } from './inspect.ts';
-import { restoreFrom } from './restore-cluster.ts';
+import { restoreFrom } from './restore/cluster.ts';
 import { backUp, checkKey, type Job } from './run.ts';
 import { checkSchedule, isTransient, keepSeries } from './schedule.ts';
 import { StartUp } from './start-up.ts';

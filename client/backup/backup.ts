@@ -23,7 +23,7 @@ import {
   type Sums,
 } from './rows.ts';
 import { readSealed, readSegments, segmentPattern } from './segments.ts';
-import { Sorter } from './sorter.ts';
+import { Sorter } from './restore/sorter.ts';
 
 export const isRowFile = (name: string): boolean => segmentPattern.test(name) || blockFilePattern.test(name);
 

@@ -21,7 +21,7 @@ import { RangeFlag } from '../wire/messages/range-messages.ts';
 import { levelOfBackupRecord, type BackupStatus } from '../wire/messages/survey.ts';
 import type { Key, Version } from '../wire/messages/transaction.ts';
 import { BatchCall, type Put } from '../transaction/batch-call.ts';
-import { drawLine } from './new-timeline.ts';
+import { drawLine } from './restore/new-timeline.ts';
 import { NodeCalls } from './node-calls.ts';
 import { allKeys, type Bounds, type Pair, type Row, type Rows } from './rows.ts';
 import { randomHex } from './timing.ts';

@@ -1,7 +1,7 @@
 /** The option `backup` of `open`: waits for the series, restores it into an empty database, and then streams. */
 import { refusalIn } from '../wire/messages/backup-records.ts';
 import { BackupFault } from './fault.ts';
-import { restoreAtOpen } from './restore-at-open.ts';
+import { restoreAtOpen } from './restore/at-open.ts';
 import type { Job } from './run.ts';
 import { isTransient } from './schedule.ts';
 import { Continuous, type ContinuousOptions } from './stream/continuous.ts';

@@ -10,7 +10,7 @@ import { presentRelease } from '../wire/release.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import { Backup, checkOrigin, isRowFile } from './backup.ts';
 import type { RawSnapshot, RawCluster } from './cluster.ts';
-import { copyKeys } from './copy-keys.ts';
+import { copyKeys } from './restore/copy-keys.ts';
 import { hasBegunDraft, recordDraft } from './drafts.ts';
 import { BackupFault } from './fault.ts';
 import { contentOf, inParallel, type Folder } from './folder.ts';
@@ -27,7 +27,7 @@ import {
   type CopyOptions,
   type Manifest,
 } from './manifest.ts';
-import { unfinishedRestore } from './restore-by-transactions.ts';
+import { unfinishedRestore } from './restore/by-transactions.ts';
 import { noSums } from './rows.ts';
 import { readSealed, readSegments, writeSealed } from './segments.ts';
 import { withUploads } from './uploads.ts';

@@ -1,5 +1,5 @@
 /** The progress of long operations, with the time that is left at their recent rate. */
-import { progressIn } from '../admin/change-wait.ts';
+import { progressIn } from '../admin/membership/change-wait.ts';
 import { newestOf } from '../admin/status.ts';
 import type { Work } from '../index.ts';
 import type { Operation } from './model.ts';

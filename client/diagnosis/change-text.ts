@@ -1,5 +1,5 @@
 /** Formats the warnings about membership changes. */
-import { progressIn } from '../admin/change-wait.ts';
+import { progressIn } from '../admin/membership/change-wait.ts';
 import { newestOf, type NodeStatus } from '../admin/status.ts';
 import { movesPartitions } from '../wire/messages/healing.ts';
 import { withSchemeOf } from '../wire/transport/scheme.ts';

@@ -6,12 +6,12 @@ import { noteSuccess, noteUnanswered } from '../layers/join/suspects.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
-import { TryRefused, type Action } from './http-service.ts';
+import { TryRefused, type Action } from './http/service.ts';
 
-export { tccService, TryRefused } from './http-service.ts';
-export type { Reservation, ReservationStore, TccHandlers, TccService } from './http-service.ts';
-export { xaService, type XaHandler, type XaOptions } from './http-xa.ts';
-export { clusterStore, postgresStore, type SqlClient } from './http-stores.ts';
+export { tccService, TryRefused } from './http/service.ts';
+export type { Reservation, ReservationStore, TccHandlers, TccService } from './http/service.ts';
+export { xaService, type XaHandler, type XaOptions } from './http/xa.ts';
+export { clusterStore, postgresStore, type SqlClient } from './http/stores.ts';
 
 export interface HttpOptions extends RecoveryOptions {
   /** Identifies the service in all programs: 1 to 24 letters, digits, hyphens and underscores. */

@@ -3,7 +3,7 @@ import type { CommitHooks } from '../layers/join/participant.ts';
 
 export const lending = Symbol.for('dtp-cluster.lending');
 
-/** A transaction that an ORM nests in its own with a savepoint. See orm-nesting.ts. */
+/** A transaction that an ORM nests in its own with a savepoint. See orms/nesting.ts. */
 export interface OrmNested {
   /** Ends its local settings. The server does that only at a rollback. */
   commit(): Promise<void>;

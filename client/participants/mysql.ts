@@ -5,10 +5,10 @@ import { participantError, type Decision, type Participant } from '../layers/joi
 import { PoolWatch } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
-import { isMarkedForRollback, joinedMysql, notInThisState, type JoinedMysql } from './mysql-client.ts';
-import { Semisync } from './mysql-durability.ts';
-import { ReservePool } from './mysql-pool.ts';
-import { inertText } from './mysql-reads.ts';
+import { isMarkedForRollback, joinedMysql, notInThisState, type JoinedMysql } from './mysql/client.ts';
+import { Semisync } from './mysql/durability.ts';
+import { ReservePool } from './mysql/pool.ts';
+import { inertText } from './mysql/reads.ts';
 import {
   identityPrefix,
   literal,

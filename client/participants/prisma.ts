@@ -10,7 +10,7 @@ import { checkParticipant, participantError, type Branch, type Participant } fro
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { lenderOf, nest, overriding, type OrmNested } from './lender.ts';
-import type { JoinedPostgres } from './postgres-client.ts';
+import type { JoinedPostgres } from './postgres/client.ts';
 
 /** The same type as `Prisma.TransactionClient`, with the client's extensions. */
 export type JoinedPrisma<Client> = Omit<Client, '$connect' | '$disconnect' | '$on' | '$use' | '$extends'>;

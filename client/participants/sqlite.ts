@@ -15,9 +15,9 @@ import {
   refuseIfRolledBack,
   valueOf,
   type SqliteDatabase,
-} from './sqlite-client.ts';
-import { SqliteSource } from './sqlite-source.ts';
-import { preventWaits, watchDriverOf } from './sqlite-waits.ts';
+} from './sqlite/client.ts';
+import { SqliteSource } from './sqlite/source.ts';
+import { preventWaits, watchDriverOf } from './sqlite/waits.ts';
 import { UnpreparedConnection } from './unprepared.ts';
 
 export type { SqliteDatabase };

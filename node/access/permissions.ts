@@ -77,7 +77,7 @@ export const permissions = {
   [Tag.backupLeaves]: backUp,
   [Tag.backupRows]: backUp,
   [Tag.backupTaken]: recordBackup,
-  // A lease belongs to one session (commit/coordinator/reservations.ts).
+  // A lease belongs to one session (contention/reservations.ts).
   [Tag.giveUp]: anyLogin,
   [Tag.resolve]: unless(hasTicket, admin('ask for the outcome of a transaction without its ticket')),
   [Tag.viewWanted]: anyLogin,

@@ -20,7 +20,7 @@ import { Digests, fanout } from '../store/digests.ts';
 import { itemOf, slotOf } from '../store/hash.ts';
 import type { Store } from '../store/store.ts';
 import type { Pacer } from '../anti-entropy/pacer.ts';
-import { inOrder, waiting, type PeriodicRead } from '../store/cold-reads.ts';
+import { inOrder, waiting, type PeriodicRead } from '../store/reading/cold-reads.ts';
 import { workOf } from '../store/segments/division.ts';
 import { levelOfSegments } from '../store/segments/segments.ts';
 import { AuditPage } from './audit-page.ts';

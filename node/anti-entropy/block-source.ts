@@ -6,7 +6,7 @@ import type { Store } from '../store/store.ts';
 import type { ExchangeSizes } from './exchange-messages.ts';
 import type { HealingTraffic } from './healing-traffic.ts';
 import type { Pacer } from './pacer.ts';
-import { waiting } from '../store/cold-reads.ts';
+import { waiting } from '../store/reading/cold-reads.ts';
 
 type Fetch = MessageOf<typeof Tag.fetch>;
 

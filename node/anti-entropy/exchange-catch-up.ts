@@ -5,7 +5,7 @@
  * A catch-up completes no partition, because what is missing may also be older.
  */
 import type { Version } from '../../client/wire/messages/transaction.ts';
-import type { waiting } from '../store/cold-reads.ts';
+import type { waiting } from '../store/reading/cold-reads.ts';
 import { LogReader } from './exchange-log.ts';
 import type { Asked, Room, Stage } from './exchange-stage.ts';
 import { Walk, type WalkOptions } from './exchange-walk.ts';

@@ -1,6 +1,6 @@
 /** What the stages of an exchange have in common. Several questions may be in flight, and be answered in any order. */
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
-import type { waiting } from '../store/cold-reads.ts';
+import type { waiting } from '../store/reading/cold-reads.ts';
 import type { Answer, Question } from './exchange-messages.ts';
 
 /** A question, with what to do about its answer. */

@@ -5,7 +5,7 @@
  * A sole replica needs no round: it has every committed version, and it votes for an absent key only above `collected`.
  */
 import { ticksPerMs } from '../../client/wire/instants.ts';
-import { waiting } from '../store/cold-reads.ts';
+import { waiting } from '../store/reading/cold-reads.ts';
 import type { Store } from '../store/store.ts';
 import type { SweepPosition, SweepStep } from '../store/tombstone-sweep.ts';
 

@@ -33,7 +33,7 @@ import type { Key } from '../../client/wire/messages/transaction.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Log } from '../runtime/runtime.ts';
-import { waiting, type PeriodicRead } from '../store/cold-reads.ts';
+import { waiting, type PeriodicRead } from '../store/reading/cold-reads.ts';
 import type { Store } from '../store/store.ts';
 import { partitionsWithObsoleteLists, type SweepPosition } from '../store/tombstone-sweep.ts';
 import { collectAlone } from './lone-collection.ts';

@@ -22,7 +22,7 @@ import { goneInWords } from '../ranges/scans.ts';
 import type { TurnBudget } from '../ranges/turn-budget.ts';
 import type { Store } from '../store/store.ts';
 import { changedRanges, readLeaves, readRanges, readRows, type LeafBlock, type LeafSource } from './leaf-reads.ts';
-import { waiting } from '../store/cold-reads.ts';
+import { waiting } from '../store/reading/cold-reads.ts';
 
 export interface BlockAnswersOptions {
   readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine'>;

@@ -15,7 +15,7 @@ import { mapSizeBytes, mapSizes } from '../runtime/lmdb-table.ts';
 import { RealDisk } from '../runtime/real-disk.ts';
 import type { Log, Put } from '../runtime/runtime.ts';
 import { clearStage, isInterrupted } from '../runtime/staging.ts';
-import { addressSpaceLeft } from '../runtime/table-file.ts';
+import { addressSpaceLeft } from '../runtime/lmdb/table-file.ts';
 import { warnOfBuildOutput } from './build-output.ts';
 import { DirectoryKeys } from './directory-keys.ts';
 import { clusterMemberFailure, failure, replacedFailure } from './failures.ts';

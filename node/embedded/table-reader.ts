@@ -9,7 +9,7 @@ import * as fs from 'node:fs';
 import { LRUCache } from 'lru-cache';
 import { watchPlace } from '../runtime/in-place.ts';
 import { TableDamaged } from '../runtime/runtime.ts';
-import { checkHeader } from '../runtime/table-file.ts';
+import { checkHeader } from '../runtime/lmdb/table-file.ts';
 import { firstWhere } from '../store/history/sorted.ts';
 import {
   countOf,
@@ -23,7 +23,7 @@ import {
   keyEnd,
   nodeAt,
   numberAt,
-} from '../runtime/lmdb-layout.ts';
+} from '../runtime/lmdb/layout.ts';
 
 export interface Row {
   readonly key: Buffer;

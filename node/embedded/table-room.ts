@@ -6,7 +6,7 @@
  */
 import { statfsSync, statSync } from 'node:fs';
 import type { Put } from '../runtime/runtime.ts';
-import { fileSizeLimit, growthBytes } from '../runtime/table-file.ts';
+import { fileSizeLimit, growthBytes } from '../runtime/lmdb/table-file.ts';
 
 /** Zero means that the disk is full, and infinity that the file system reports no sizes. */
 export function freeBytesAt(path: string): number {

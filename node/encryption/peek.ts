@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import type { MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import type { Table } from '../runtime/runtime.ts';
-import { peekAtTable } from '../runtime/table-peek.ts';
+import { peekAtTable } from '../runtime/lmdb/table-peek.ts';
 import { decryptRow, isEncrypted } from '../store/encryption/encrypted-table.ts';
 import { cipherIn } from './keyring-file.ts';
 

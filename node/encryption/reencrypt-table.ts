@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { Cipher } from '../../client/formats/encryption/cipher.ts';
-import { ReplaceableTable, type Rewrite } from '../runtime/replaceable-table.ts';
+import { ReplaceableTable, type Rewrite } from '../runtime/lmdb/replaceable-table.ts';
 import { TableCopies } from '../runtime/table-copies.ts';
 import { decryptRow, encryptRow } from '../store/encryption/encrypted-table.ts';
 import { stageName, writeKeyring } from './keyring-file.ts';

@@ -12,7 +12,7 @@ import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import type { MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import type { ReencryptionStatus } from '../../client/formats/encryption/options.ts';
 import { runLater } from '../../client/wire/real-clock.ts';
-import type { ReplaceableTable } from '../runtime/replaceable-table.ts';
+import type { ReplaceableTable } from '../runtime/lmdb/replaceable-table.ts';
 import type { Log, OpenFiles } from '../runtime/runtime.ts';
 import { keptPoints } from '../runtime/staging.ts';
 import { syncDirectory } from '../runtime/sync-directory.ts';

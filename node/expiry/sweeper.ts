@@ -22,7 +22,7 @@ import type { Topology } from '../membership/topology.ts';
 import { keyAt, type Due } from '../store/history/due-queue.ts';
 import type { Store } from '../store/store.ts';
 import { earlierHalf, type Ending, type Expiry } from './expiry.ts';
-import { waiting, type PeriodicRead } from '../store/cold-reads.ts';
+import { waiting, type PeriodicRead } from '../store/reading/cold-reads.ts';
 
 export interface SweeperOptions {
   readonly topology: Topology;

@@ -1,4 +1,4 @@
-/** Decides when a node compacts its table file, paces the copy, and reports it. runtime/replaceable-table.ts copies. */
+/** Decides when a node compacts its table file, paces the copy, and reports it. lmdb/replaceable-table.ts copies. */
 import { size } from '../../client/text/size.ts';
 import type { CompactionFailure, CompactionStatus } from '../../client/wire/messages/compaction-messages.ts';
 import type { HealingAction } from '../../client/wire/messages/healing.ts';

@@ -29,7 +29,7 @@ import { redact } from './redaction.ts';
 import { recordExpiries } from './restored-expiries.ts';
 import { Sealer, type SealerOptions } from './sealer.ts';
 import { Tasks, wait, type Task, type TasksOptions } from './tasks.ts';
-import { waiting } from '../store/cold-reads.ts';
+import { waiting } from '../store/reading/cold-reads.ts';
 
 export type LedgerServiceOptions = Omit<
   ClusterRowsOptions & PrefixesOptions & SealerOptions & TasksOptions,

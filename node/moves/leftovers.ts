@@ -5,7 +5,7 @@ import type { Ledger } from '../commit/replica/ledger.ts';
 import type { Topology } from '../membership/topology.ts';
 import { Kind } from '../store/records.ts';
 import type { Store } from '../store/store.ts';
-import { waiting, type PeriodicRead } from '../store/cold-reads.ts';
+import { waiting, type PeriodicRead } from '../store/reading/cold-reads.ts';
 
 export interface LeftoversOptions {
   readonly topology: Topology;

@@ -13,7 +13,7 @@ import { RealRefillDisk } from '../runtime/refill-disk.ts';
 import { checkRights, keepToOwner } from '../runtime/rights.ts';
 import { TableDamaged, type Log } from '../runtime/runtime.ts';
 import { hasTable } from '../runtime/start-checks.ts';
-import { isTableCrashing } from '../runtime/table-probe.ts';
+import { isTableCrashing } from '../runtime/lmdb/table-probe.ts';
 import { howToReplace } from '../store/store-error.ts';
 
 type Exit = readonly [NodeEnding, string];

@@ -20,7 +20,7 @@ import { isBehind } from '../store/hash.ts';
 import type { Suspect } from '../store/segments/segment-tally.ts';
 import { bytesOfRow } from '../store/history/pages.ts';
 import type { Entry, Store } from '../store/store.ts';
-import { waiting } from '../store/cold-reads.ts';
+import { waiting } from '../store/reading/cold-reads.ts';
 
 export interface HistoryTransferOptions {
   readonly topology: Pick<Topology, 'partitionOf' | 'groupOf' | 'full' | 'movesOf'>;

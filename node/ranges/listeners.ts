@@ -13,7 +13,7 @@ import type { Note } from '../store/history/note.ts';
 import { firstWhere } from '../store/history/sorted.ts';
 import type { Store } from '../store/store.ts';
 import type { TurnBudget } from './turn-budget.ts';
-import { waiting } from '../store/cold-reads.ts';
+import { waiting } from '../store/reading/cold-reads.ts';
 
 export interface ListenersOptions {
   readonly store: Pick<Store, 'past' | 'versions'>;

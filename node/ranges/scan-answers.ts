@@ -31,7 +31,7 @@ import type { ClosedTimestamps } from './closed-timestamps.ts';
 import { digestsAt, type DigestSource } from './local/digests-at.ts';
 import type { MalformedKeys } from './malformed-keys.ts';
 import type { TurnBudget } from './turn-budget.ts';
-import { waiting } from '../store/cold-reads.ts';
+import { waiting } from '../store/reading/cold-reads.ts';
 
 export interface ScanAnswersOptions {
   readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine' | 'groupOf' | 'partitionOf'>;

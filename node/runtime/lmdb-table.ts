@@ -24,14 +24,14 @@ import type { RootDatabase } from 'lmdb';
 import { runLater } from '../../client/wire/real-clock.ts';
 import { beginPoolWork } from './ending.ts';
 import { TableDamaged, TableHalted, tableKeyBytesMax } from './runtime.ts';
-import { beginRead, confirmRead, endRead } from './lmdb-read-buffer.ts';
+import { beginRead, confirmRead, endRead } from './lmdb/read-buffer.ts';
 import type { Allocate, CopySteps, Put, Table } from './runtime.ts';
 import { copyKeyring, type TableCopies } from './table-copies.ts';
-import { addressSpaceLeft, checkTableFile, growthBytes, lackOfRoom } from './table-file.ts';
-import { interceptLargeValues, isDedicated, noteRead } from './lmdb-large-values.ts';
-import { keysAhead } from './lmdb-look-ahead.ts';
-import { betweenPrefetches } from './lmdb-page-source.ts';
-import { PageCache, type CursorPlace } from './page-cache.ts';
+import { addressSpaceLeft, checkTableFile, growthBytes, lackOfRoom } from './lmdb/table-file.ts';
+import { interceptLargeValues, isDedicated, noteRead } from './lmdb/large-values.ts';
+import { keysAhead } from './lmdb/look-ahead.ts';
+import { betweenPrefetches } from './lmdb/page-source.ts';
+import { PageCache, type CursorPlace } from './lmdb/page-cache.ts';
 
 /**
  * Address space mapped at the start, not memory and not disk. A table that outgrows it is mapped again, twice as

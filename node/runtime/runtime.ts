@@ -12,7 +12,7 @@ import type { HealingAction } from '../../client/wire/messages/healing.ts';
 import type { PortStatus } from '../../client/wire/messages/port-status.ts';
 import type { Channel } from '../../client/wire/transport/channel.ts';
 import type { Verifier } from '../../client/wire/auth/scram.ts';
-import type { PageCache } from './page-cache.ts';
+import type { PageCache } from './lmdb/page-cache.ts';
 
 export interface Runtime extends Environment {
   readonly disk: Disk;

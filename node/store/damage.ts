@@ -12,7 +12,7 @@
  */
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import type { Runtime } from '../runtime/runtime.ts';
-import type { RepairStep } from './branch-reading.ts';
+import type { RepairStep } from './reading/branch-reading.ts';
 import { keyOfDataKey } from './rows.ts';
 import { LostRanges } from './segments/lost-ranges.ts';
 import { repairSegments } from './segments/segment-repair.ts';
@@ -21,7 +21,7 @@ import type { SyncState } from './sync-state.ts';
 import { damagedTable } from './store-error.ts';
 import type { TableWriter } from './checkpoint/table-writer.ts';
 import type { Finding, Versions } from './versions.ts';
-import { inOrder, waiting, type PeriodicRead } from './cold-reads.ts';
+import { inOrder, waiting, type PeriodicRead } from './reading/cold-reads.ts';
 
 export interface DamageParts {
   readonly versions: () => Versions;

@@ -4,7 +4,7 @@ import type { Key, Value, Version } from '../../client/wire/messages/transaction
 import type { Put, Table } from '../runtime/runtime.ts';
 import type { StoreLabel } from './meta.ts';
 import type { JournalRecord } from './records.ts';
-import type { Miss } from '../runtime/page-cache.ts';
+import type { Miss } from '../runtime/lmdb/page-cache.ts';
 
 export interface StoreOptions {
   /** Size of a journal file. */

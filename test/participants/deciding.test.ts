@@ -1,6 +1,6 @@
 /** A participant whose commit decides, with simulated databases. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { restoreCluster } from '../../client/backup/restore-cluster.ts';
+import { restoreCluster } from '../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../client/backup/take.ts';
 import { featurePrefix, queue, saga, type BranchReport, type Transaction } from '../../client/index.ts';
 import { featureFamily } from '../../client/keys/feature-keys.ts';

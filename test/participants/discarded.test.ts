@@ -1,6 +1,6 @@
 /** Writes that a mistaken recovery or a restore has discarded are reported, kept, and can be completed. */
 import { expect, it } from 'vitest';
-import { restoreCluster } from '../../client/backup/restore-cluster.ts';
+import { restoreCluster } from '../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../client/backup/take.ts';
 import { featurePrefix, queue, space } from '../../client/index.ts';
 import { clusterStore, http, tccService } from '../../client/participants/http.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { transactionCommandIn } from '../../client/participants/postgres-statements.ts';
+import { transactionCommandIn } from '../../client/participants/postgres/statements.ts';
 
 it.each([
   ['commit', 'COMMIT'],

@@ -1,8 +1,8 @@
 /** Backups taken during transfers and node kills, interrupted, and then restored during more node kills. */
 import { expect, it } from 'vitest';
 import type { Backup } from '../../client/backup/backup.ts';
-import { restoreByTransactions } from '../../client/backup/restore-by-transactions.ts';
-import { restoreCluster } from '../../client/backup/restore-cluster.ts';
+import { restoreByTransactions } from '../../client/backup/restore/by-transactions.ts';
+import { restoreCluster } from '../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../client/backup/take.ts';
 import { DtpError } from '../../client/index.ts';
 import { seedsFor } from '../effort.ts';

@@ -1,7 +1,7 @@
 /** A continuous backup while nodes, the network, the store and the writer fail. */
 import { expect, it } from 'vitest';
-import { restoreByTransactions } from '../../client/backup/restore-by-transactions.ts';
-import { restoreCluster } from '../../client/backup/restore-cluster.ts';
+import { restoreByTransactions } from '../../client/backup/restore/by-transactions.ts';
+import { restoreCluster } from '../../client/backup/restore/cluster.ts';
 import { pickMoment } from '../../client/backup/stream/pick.ts';
 import { spansOf } from '../../client/backup/stream/spans.ts';
 import { DtpError, queue } from '../../client/index.ts';

@@ -1,7 +1,7 @@
 /** Faults under which self-healing could wait for ever, in simulated clusters. */
 import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
-import { progressIn } from '../../client/admin/change-wait.ts';
+import { progressIn } from '../../client/admin/membership/change-wait.ts';
 import { groupsIn, viewKey } from '../../client/wire/placement/full-view.ts';
 import { partitionOf } from '../../client/wire/placement/placement.ts';
 import { tryScripts } from './planted/blocks/scripted.ts';

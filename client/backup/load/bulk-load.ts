@@ -8,7 +8,7 @@ import { DtpError } from '../../wire/errors.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
 import { BackupFault, type Wording } from '../fault.ts';
-import { drawLine } from '../new-timeline.ts';
+import { drawLine } from '../restore/new-timeline.ts';
 import type { NodeCalls } from '../node-calls.ts';
 import type { Rows } from '../rows.ts';
 import { fillReplicas, pollIntervalMs, type FillOptions } from './fill-replicas.ts';

@@ -2,7 +2,7 @@
 import { levelOfClosedRestores, openMark, type LoadingMark } from '../../formats/blocks/loading-mark.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { RawCluster, RawSnapshot } from '../cluster.ts';
-import { reconcile } from '../reconcile.ts';
+import { reconcile } from '../restore/reconcile.ts';
 import { allKeys, type Pair } from '../rows.ts';
 import { pollIntervalMs } from './fill-replicas.ts';
 import { writeMark, type KnownMark } from './marks.ts';

@@ -3,9 +3,9 @@ import { checksumOf } from '../../formats/blocks/hash.ts';
 import { LeafDigest } from '../../formats/blocks/leaves.ts';
 import type { Backup } from '../backup.ts';
 import type { OnProgress } from '../manifest.ts';
-import { rowsToRestore } from '../rows-to-restore.ts';
+import { rowsToRestore } from '../restore/rows-to-restore.ts';
 import type { Rows } from '../rows.ts';
-import type { Sorter } from '../sorter.ts';
+import type { Sorter } from '../restore/sorter.ts';
 import type { LoadContent } from './bulk-load.ts';
 import { inTableOrder } from './table-order.ts';
 

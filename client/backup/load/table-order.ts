@@ -2,7 +2,7 @@
 import { slotOf } from '../../formats/blocks/hash.ts';
 import { partitionOf } from '../../wire/placement/placement.ts';
 import { detached, type Row, type Rows } from '../rows.ts';
-import type { Sorter } from '../sorter.ts';
+import type { Sorter } from '../restore/sorter.ts';
 
 const placeLength = 4;
 

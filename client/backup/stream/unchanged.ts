@@ -8,7 +8,7 @@ import { dueMsOf } from '../../wire/values/expiry.ts';
 import { Backup } from '../backup.ts';
 import type { RawCluster } from '../cluster.ts';
 import { BackupFault, unlessDamaged } from '../fault.ts';
-import { reconcile } from '../reconcile.ts';
+import { reconcile } from '../restore/reconcile.ts';
 import { allKeys, isSameValue, join, type Pair, type Row } from '../rows.ts';
 import type { Branch, Catalog } from './catalog.ts';
 import { isSignOfLife } from './feed.ts';

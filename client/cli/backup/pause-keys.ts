@@ -1,6 +1,6 @@
 /** `dtp restore-keys --pause-work`: pauses the queues, sagas and workflows whose rows are about to be restored. */
 import type { RawCluster } from '../../backup/cluster.ts';
-import { pauseOne, workBounds } from '../../backup/restore-pause.ts';
+import { pauseOne, workBounds } from '../../backup/restore/pause.ts';
 import type { Bounds, Rows } from '../../backup/rows.ts';
 import { settingsKeyOf } from '../../layers/queue/rows/general-pause.ts';
 import type { Key, Value } from '../../wire/messages/transaction.ts';

@@ -4,7 +4,7 @@ import { changeAccess, readAccess, recordOf } from '../../admin/access-changes.t
 import { checkOrigin } from '../../backup/backup.ts';
 import { RawCluster } from '../../backup/cluster.ts';
 import { BackupFault } from '../../backup/fault.ts';
-import { mergeAccess, type AccessDifference, type AccessSelection } from '../../backup/restore-access.ts';
+import { mergeAccess, type AccessDifference, type AccessSelection } from '../../backup/restore/access.ts';
 import { pickMoment } from '../../backup/stream/pick.ts';
 import { routerOf } from '../../router-of.ts';
 import type { AccessRecord } from '../../wire/auth/access-record.ts';

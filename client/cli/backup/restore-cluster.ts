@@ -2,8 +2,8 @@
 import type { Command } from 'commander';
 import type { RawCluster } from '../../backup/cluster.ts';
 import { contentOf } from '../../backup/folder.ts';
-import { afterFailure, closeForRestore, restoreCluster } from '../../backup/restore-cluster.ts';
-import { pauseNote } from '../../backup/restore-pause.ts';
+import { afterFailure, closeForRestore, restoreCluster } from '../../backup/restore/cluster.ts';
+import { pauseNote } from '../../backup/restore/pause.ts';
 import { pickMoment } from '../../backup/stream/pick.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { withProgress } from '../output/progress.ts';

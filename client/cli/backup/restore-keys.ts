@@ -2,8 +2,8 @@
 import type { Command } from 'commander';
 import { checkOrigin, type Backup } from '../../backup/backup.ts';
 import type { RawSnapshot, RawCluster } from '../../backup/cluster.ts';
-import { reconcile, type Comparison, type Tally } from '../../backup/reconcile.ts';
-import { pauseNote } from '../../backup/restore-pause.ts';
+import { reconcile, type Comparison, type Tally } from '../../backup/restore/reconcile.ts';
+import { pauseNote } from '../../backup/restore/pause.ts';
 import { join, keyOf, type Bounds, type Pair, type Row, type Rows } from '../../backup/rows.ts';
 import { pickMoment } from '../../backup/stream/pick.ts';
 import { DtpError, type Database } from '../../index.ts';

@@ -1,7 +1,7 @@
 /** What `dtp restore-keys` does for tenants: it checks all changes before the first write, and respects or lifts erasures. */
 import type { Backup } from '../../backup/backup.ts';
 import type { RawCluster, RawSnapshot } from '../../backup/cluster.ts';
-import { reconcile, type ReconcileOptions } from '../../backup/reconcile.ts';
+import { reconcile, type ReconcileOptions } from '../../backup/restore/reconcile.ts';
 import { keyOf, type Pair, type Row, type Rows } from '../../backup/rows.ts';
 import { erasureKeyOf, isErasureKey } from '../../formats/tenant-keys.ts';
 import type { Database, TenantSelector } from '../../index.ts';

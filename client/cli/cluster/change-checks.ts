@@ -1,7 +1,7 @@
 /** Rejects membership changes that are valid but would be unsafe or would stall, given the current node states. */
 import { isSameShape } from '../../admin/goal.ts';
-import { checkBootstrapped, checkLevelOf } from '../../admin/members.ts';
-import { refusal } from '../../admin/change-request.ts';
+import { checkBootstrapped, checkLevelOf } from '../../admin/membership/members.ts';
+import { refusal } from '../../admin/membership/change-request.ts';
 import { upgradeIn, type ChangePlan, type FullView, type NodeStatus, type ChangeRequest } from '../../index.ts';
 import { addedDomains } from '../../wire/placement/domains.ts';
 import { groupsIn, levelOfChanges, shapeOf } from '../../wire/placement/full-view.ts';

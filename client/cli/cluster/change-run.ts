@@ -4,7 +4,7 @@
  */
 import { planFor } from '../../admin/change-plan.ts';
 import { isSameShape } from '../../admin/goal.ts';
-import { isSatisfied } from '../../admin/change-request.ts';
+import { isSatisfied } from '../../admin/membership/change-request.ts';
 import { DtpError, type Database, type FullView, type NodeStatus, type ChangeRequest } from '../../index.ts';
 import { shapeOf } from '../../wire/placement/full-view.ts';
 import { absencesIn, checkChange } from './change-checks.ts';

@@ -1,6 +1,6 @@
 /** `dtp maintenance`: keeps the cluster from evacuating nodes that are down on purpose. */
 import { Option, type Command } from 'commander';
-import { membersNamed } from '../../admin/maintenance.ts';
+import { membersNamed } from '../../admin/membership/maintenance.ts';
 import { describeWindow } from '../../diagnosis/healing.ts';
 import type { Database, MaintenanceWindow } from '../../index.ts';
 import { routerOf } from '../../router-of.ts';

@@ -1,6 +1,6 @@
 /** `dtp drain`, `dtp replace`, `dtp change` and `dtp abort-change`. Each turns its arguments into a change request. */
 import { Option, type Command } from 'commander';
-import { allNamed } from '../../admin/maintenance.ts';
+import { allNamed } from '../../admin/membership/maintenance.ts';
 import { allNeededAnswer } from '../../admin/status.ts';
 import { cleanAddress } from '../../config/address.ts';
 import { ClusterFile } from '../../config/cluster-file.ts';

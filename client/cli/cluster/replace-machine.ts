@@ -1,6 +1,6 @@
 /** `dtp replace --machine`: moves all members of a machine to consecutive ports of another. It can be repeated. */
-import { checkAddress } from '../../admin/change-request.ts';
-import { allNamed } from '../../admin/maintenance.ts';
+import { checkAddress } from '../../admin/membership/change-request.ts';
+import { allNamed } from '../../admin/membership/maintenance.ts';
 import type { Database, NodeStatus } from '../../index.ts';
 import { shapeOf } from '../../wire/placement/full-view.ts';
 import { exitCodes } from '../exit-codes.ts';

@@ -1,7 +1,7 @@
 /** `dtp restart`: restarts one node, or all nodes one at a time without downtime. */
 import path from 'node:path';
 import { Option, type Command } from 'commander';
-import { allNamed } from '../../admin/maintenance.ts';
+import { allNamed } from '../../admin/membership/maintenance.ts';
 import { absentEvacuated, allNeededAnswer, withoutAbsentEvacuated } from '../../admin/status.ts';
 import { ClusterFile } from '../../config/cluster-file.ts';
 import { findClusterFile } from '../../config/find.ts';

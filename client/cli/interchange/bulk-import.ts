@@ -2,9 +2,9 @@
 import type { RawCluster } from '../../backup/cluster.ts';
 import { bulkLoad, slowerBecause } from '../../backup/load/bulk-load.ts';
 import { contentOfRows } from '../../backup/load/contents.ts';
-import type { Tally } from '../../backup/reconcile.ts';
-import { checkLevelFor, restoreSpaceRecords, withSpaceRecords } from '../../backup/restore-spaces.ts';
-import { Sorter } from '../../backup/sorter.ts';
+import type { Tally } from '../../backup/restore/reconcile.ts';
+import { checkLevelFor, restoreSpaceRecords, withSpaceRecords } from '../../backup/restore/spaces.ts';
+import { Sorter } from '../../backup/restore/sorter.ts';
 import { partlyDone } from '../backup/bulk.ts';
 import { DiskFolder } from '../../backup/disk-folder.ts';
 import { makeScratch } from '../backup/files.ts';

@@ -2,9 +2,9 @@
 import { createReadStream, statSync } from 'node:fs';
 import path from 'node:path';
 import type { RawCluster } from '../../backup/cluster.ts';
-import { reconcile, type ReconcileOptions, type Tally } from '../../backup/reconcile.ts';
+import { reconcile, type ReconcileOptions, type Tally } from '../../backup/restore/reconcile.ts';
 import type { Pair, Row } from '../../backup/rows.ts';
-import { Sorter } from '../../backup/sorter.ts';
+import { Sorter } from '../../backup/restore/sorter.ts';
 import type { Database } from '../../index.ts';
 import { decodeKey } from '../../keys/keys.ts';
 import type { Definitions } from '../../layers/definitions.ts';

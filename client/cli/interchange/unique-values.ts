@@ -3,7 +3,7 @@ import type { RawCluster } from '../../backup/cluster.ts';
 import { DiskFolder } from '../../backup/disk-folder.ts';
 import type { Folder } from '../../backup/folder.ts';
 import { isSameValue, join, type Pair, type Row } from '../../backup/rows.ts';
-import { Sorter } from '../../backup/sorter.ts';
+import { Sorter } from '../../backup/restore/sorter.ts';
 import { isIndexKey, spaceIdOf } from '../../formats/space-record.ts';
 import { indexNameOf } from '../../formats/tenant-keys.ts';
 import type { Database } from '../../index.ts';

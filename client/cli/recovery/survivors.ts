@@ -8,7 +8,7 @@ import { DirectoryLocked, lockDirectory } from '../../../node/runtime/directory-
 import { RealDisk } from '../../../node/runtime/real-disk.ts';
 import { copyStore, isRecoveryPoint, scratchOf } from '../../../node/runtime/recovery-files.ts';
 import { TableDamaged } from '../../../node/runtime/runtime.ts';
-import { peekAtTable } from '../../../node/runtime/table-peek.ts';
+import { peekAtTable } from '../../../node/runtime/lmdb/table-peek.ts';
 import type { OfflineRuntime } from '../../../node/salvage/offline-store.ts';
 import { openSurvivor, type Survivor } from '../../../node/salvage/survivor.ts';
 import { isEncrypted as hasEncryptedLabel } from '../../../node/store/encryption/encrypted-table.ts';

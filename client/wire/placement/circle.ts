@@ -51,7 +51,7 @@ export function fitsChain({ members, replicationFactor }: Pick<View, 'members' |
 
 export const adviceToWaiting = 'If no more members will join, dtp change --placement ring gives partitions to all';
 
-/** Why a chain leaves this member out (admin/goal-circle.ts); empty if its failure domains are not the cause. */
+/** Why a chain leaves this member out (goal-circle.ts); empty if its failure domains are not the cause. */
 export function describeWait(member: Member, members: readonly Member[]): string[] {
   const kind = (['region', 'zone', 'machine'] as const).find((each) => {
     const name = domainOf(each, member);

@@ -42,9 +42,9 @@ import type { TraceRecorder } from '../trace-recorder.ts';
 import type { HybridClock } from '../clock.ts';
 import type { Coordinator } from './coordinator.ts';
 import type { ReadEntry } from '../reads/quorum-reads.ts';
-import { causedByOthers, PairBatchLimit, refusalOfMember } from './batch-aborts.ts';
+import { causedByOthers, PairBatchLimit, refusalOfMember } from './flow/batch-aborts.ts';
 import { moved, type CoordinationRequest } from './coordination.ts';
-import type { Rounds } from './rounds.ts';
+import type { Rounds } from './flow/rounds.ts';
 import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
 export interface MemberBody extends ParsedBody {

@@ -10,7 +10,7 @@ import type { CommitTrace } from './commit-trace.ts';
 import type { PendingCommit } from './pending-commit.ts';
 import { withResults } from '../../../client/wire/messages/results.ts';
 import { operationKeys } from './operations.ts';
-import type { RecentConflicts } from './recent-conflicts.ts';
+import type { RecentConflicts } from './contention/recent-conflicts.ts';
 
 const tooFewReplicas = 'too few replicas are connected and in sync to form a majority: dtp status shows which';
 

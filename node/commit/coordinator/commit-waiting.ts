@@ -32,7 +32,7 @@ import type { CommitsOptions } from './commits-options.ts';
 import { isReleasing, type HeldCommits } from './held-commits.ts';
 import type { KeyQueue } from './key-queue.ts';
 import { isReadOnly, type PendingCommit, type Wait } from './pending-commit.ts';
-import type { RangeReservations } from './range-reservations.ts';
+import type { RangeReservations } from './contention/range-reservations.ts';
 import { waitsForRows } from '../replica/cold-rows.ts';
 
 type Step = (commit: PendingCommit) => void;

@@ -25,7 +25,7 @@ import {
 } from './coordination.ts';
 import type { CoordinatorOptions } from './coordinator-options.ts';
 import { noteDecision } from './decision-counters.ts';
-import { VoteTimeout } from './vote-timeout.ts';
+import { VoteTimeout } from './flow/vote-timeout.ts';
 import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
 export type { CoordinatorOptions };

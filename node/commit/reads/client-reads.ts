@@ -23,7 +23,7 @@ import { duesOf, type Expirer } from './expirer.ts';
 import { damageOfOnlyNode } from './lone-damage.ts';
 import type { ReadEntry, ReadFailure, Reads } from './quorum-reads.ts';
 import type { Confirmer } from './read-rounds.ts';
-import { byKey, waiting } from '../../store/cold-reads.ts';
+import { byKey, waiting } from '../../store/reading/cold-reads.ts';
 
 export interface ClientReadsOptions {
   readonly topology: Topology;

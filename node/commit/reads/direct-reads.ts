@@ -8,7 +8,7 @@ import type { Key } from '../../../client/wire/messages/transaction.ts';
 import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
 import { hasExpiry } from '../../../client/wire/values/expiry.ts';
 import type { Topology } from '../../membership/topology.ts';
-import { waiting } from '../../store/cold-reads.ts';
+import { waiting } from '../../store/reading/cold-reads.ts';
 import type { Entry, Store } from '../../store/store.ts';
 import type { Ledger } from '../replica/ledger.ts';
 

@@ -2,7 +2,7 @@ import type { Key } from '../../../client/wire/messages/transaction.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
 import type { ReadEntry } from './read-rounds.ts';
-import { byKey, waiting } from '../../store/cold-reads.ts';
+import { byKey, waiting } from '../../store/reading/cold-reads.ts';
 
 /** What this replica itself has of these keys; null unless it keeps all of them and is in sync, also once they are read. Null too if they are not in memory. */
 export function localEntries(

@@ -1,7 +1,7 @@
 /** Votes and installs cannot be interrupted, so their rows are read beforehand. The versions then come from the cache. */
 import type { Key } from '../../../client/wire/messages/transaction.ts';
 import type { Topology } from '../../membership/topology.ts';
-import { byKey, waiting } from '../../store/cold-reads.ts';
+import { byKey, waiting } from '../../store/reading/cold-reads.ts';
 import { hasChanged, newAllowance } from '../../store/history/pages.ts';
 import type { Store } from '../../store/store.ts';
 import type { ParsedBody } from '../body.ts';

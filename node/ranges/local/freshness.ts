@@ -16,7 +16,7 @@ import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
 import { noRows, type ReplicaDigests, type Scans } from '../scans.ts';
 import { digestsAt } from './digests-at.ts';
-import { waiting } from '../../store/cold-reads.ts';
+import { waiting } from '../../store/reading/cold-reads.ts';
 
 export interface FreshnessOptions {
   readonly topology: Topology;

@@ -14,7 +14,7 @@ import type { Store } from '../../store/store.ts';
 import type { MalformedKeys } from '../malformed-keys.ts';
 import type { TurnBudget } from '../turn-budget.ts';
 import type { Freshness } from './freshness.ts';
-import { waiting } from '../../store/cold-reads.ts';
+import { waiting } from '../../store/reading/cold-reads.ts';
 
 export interface LocalAnswersOptions {
   readonly topology: Pick<Topology, 'epoch'>;

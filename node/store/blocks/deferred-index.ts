@@ -15,8 +15,8 @@ import type { Versions } from '../versions.ts';
 import type { BlockMarks } from './block-marks.ts';
 import { SortedRuns } from './sorted-runs.ts';
 import { StoredRuns } from './stored-runs.ts';
-import { inOrder, waiting } from '../cold-reads.ts';
-import { Miss } from '../../runtime/page-cache.ts';
+import { inOrder, waiting } from '../reading/cold-reads.ts';
+import { Miss } from '../../runtime/lmdb/page-cache.ts';
 
 /** Decides when background work may run. */
 export interface Pace {

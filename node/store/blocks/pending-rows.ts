@@ -5,7 +5,7 @@
  * version to the digest without subtracting the block's.
  */
 import type { Allocate, CopySteps, Put, Table } from '../../runtime/runtime.ts';
-import type { TableRow } from '../guarded-range.ts';
+import type { TableRow } from '../reading/guarded-range.ts';
 import { firstWhere, merged } from '../history/sorted.ts';
 
 export type RowPut = readonly [key: Buffer, value: Buffer];

@@ -4,8 +4,8 @@
  */
 import type { Put, Table } from '../../runtime/runtime.ts';
 import { bookkeepingPut, runBounds, runKey, soundValue } from '../rows.ts';
-import { inOrder, type ColdReads } from '../cold-reads.ts';
-import type { Miss } from '../../runtime/page-cache.ts';
+import { inOrder, type ColdReads } from '../reading/cold-reads.ts';
+import type { Miss } from '../../runtime/lmdb/page-cache.ts';
 
 /** A row then fills one page. Longer ones need adjacent pages, which fragments LMDB's free list. */
 const rowBytesMax = 3_900;

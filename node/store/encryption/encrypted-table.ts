@@ -8,7 +8,7 @@
 import { batchedBytesMax } from '../../../client/formats/encryption/ccm-batch.ts';
 import type { Cipher } from '../../../client/formats/encryption/cipher.ts';
 import type { CopySteps, Disk, Put, Table } from '../../runtime/runtime.ts';
-import type { TableRow } from '../guarded-range.ts';
+import type { TableRow } from '../reading/guarded-range.ts';
 import { encryptedFormatFields } from '../identity/directory-format.ts';
 import { bookkeepingPut, holdsOnlyKey, metaKey, soundValue, unauthenticRow } from '../rows.ts';
 

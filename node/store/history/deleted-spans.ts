@@ -15,7 +15,7 @@ import type { Entry } from '../types.ts';
 import type { Versions } from '../versions.ts';
 import { behind, type Found, type KeyIndex } from './key-index.ts';
 import { SpanList, type Span } from './span-list.ts';
-import { waiting, type PeriodicRead } from '../cold-reads.ts';
+import { waiting, type PeriodicRead } from '../reading/cold-reads.ts';
 
 export interface DeletedSpansOptions {
   readonly versions: Pick<Versions, 'table' | 'entryFound' | 'cold'>;

@@ -9,7 +9,7 @@ import { familyOf } from '../../../client/wire/placement/families.ts';
 import { familyAround, isSingleKey, type KeyRange } from '../../../client/wire/placement/key-range.ts';
 import type { Key } from '../../../client/wire/messages/transaction.ts';
 import type { Put } from '../../runtime/runtime.ts';
-import { guardedRange } from '../guarded-range.ts';
+import { guardedRange } from '../reading/guarded-range.ts';
 import { bookkeepingPut, indexKey, soundValue, type Row } from '../rows.ts';
 import type { Step } from '../types.ts';
 import type { Versions } from '../versions.ts';

@@ -18,7 +18,7 @@ import { FamilyCache } from './family-cache.ts';
 import { History } from './history.ts';
 import { KeyIndex } from './key-index.ts';
 import type { Note } from './note.ts';
-import { inOrder, type PeriodicRead } from '../cold-reads.ts';
+import { inOrder, type PeriodicRead } from '../reading/cold-reads.ts';
 
 export const levelOfRanges = 2;
 

@@ -1,6 +1,6 @@
 /** Whoever reads a whole segment checks its sum. That finds a row that is missing without a trace. */
 import type { Key } from '../../../client/wire/messages/transaction.ts';
-import { RowSum } from '../absence.ts';
+import { RowSum } from '../reading/absence.ts';
 import { slotOf } from '../hash.ts';
 import type { Row } from '../rows.ts';
 import type { LeafSegments, Segment } from './divided-leaf.ts';

@@ -1,6 +1,6 @@
 /** Runs the background division, one step in each tick, and writes its result unless a checkpoint soon will. */
 import type { TableWriter } from '../checkpoint/table-writer.ts';
-import { inOrder, type PeriodicRead } from '../cold-reads.ts';
+import { inOrder, type PeriodicRead } from '../reading/cold-reads.ts';
 import type { Versions } from '../versions.ts';
 
 export interface DividerOptions {

@@ -1,7 +1,7 @@
 /** Repairs the suspect segments of a divided leaf, so that the rest of the leaf need not be read (../damage.ts). */
 import type { Key } from '../../../client/wire/messages/transaction.ts';
 import type { Put } from '../../runtime/runtime.ts';
-import { watchOrder, type RepairStep } from '../branch-reading.ts';
+import { watchOrder, type RepairStep } from '../reading/branch-reading.ts';
 import { fanout } from '../digests.ts';
 import { itemOf, slotOf } from '../hash.ts';
 import { bookkeepingPut, dataFrom, digestKey, keyOfDataKey, soundRow } from '../rows.ts';

@@ -9,7 +9,7 @@
  */
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
 import type { Put, Table } from '../../runtime/runtime.ts';
-import { waiting, type ColdReads } from '../cold-reads.ts';
+import { waiting, type ColdReads } from '../reading/cold-reads.ts';
 import type { Digests } from '../digests.ts';
 import { checksumOf } from '../hash.ts';
 import type { Overlay, OverlayEntry } from '../overlay.ts';

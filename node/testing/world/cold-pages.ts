@@ -1,5 +1,5 @@
 /** The page cache of a simulated table that is larger than memory. Rows are few here, so each has a page of its own. */
-import type { CursorPlace, PageSource } from '../../runtime/page-cache.ts';
+import type { CursorPlace, PageSource } from '../../runtime/lmdb/page-cache.ts';
 import type { ColdTable, SimDisk } from './disk.ts';
 import { drawLatency } from './latency.ts';
 import type { SimProcess } from './process.ts';

@@ -7,7 +7,7 @@ import type { SimProcess } from './process.ts';
 import type { Event } from './scheduler.ts';
 import type { Row } from './table-image.ts';
 import { ColdPages, rowBytes } from './cold-pages.ts';
-import { PageCache, type CursorPlace } from '../../runtime/page-cache.ts';
+import { PageCache, type CursorPlace } from '../../runtime/lmdb/page-cache.ts';
 
 interface Batch {
   readonly puts: readonly Put[];

@@ -1,6 +1,6 @@
 /** Single promises of continuous backups on S3, in virtual time. */
 import { beforeAll, expect, it } from 'vitest';
-import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
+import { restoreFrom } from '../../../client/backup/restore/cluster.ts';
 import { backUp } from '../../../client/backup/run.ts';
 import { namesInSeries } from '../../../client/backup/series.ts';
 import { Continuous } from '../../../client/backup/stream/continuous.ts';

@@ -1,7 +1,7 @@
 /** `close` and `flushBackup` against a store that is slow, silent or failing, in virtual time. */
 import { createHash } from 'node:crypto';
 import { beforeAll, expect, it } from 'vitest';
-import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
+import { restoreFrom } from '../../../client/backup/restore/cluster.ts';
 import { isSignOfLife } from '../../../client/backup/stream/feed.ts';
 import { pickMoment } from '../../../client/backup/stream/pick.ts';
 import { RunEnded } from '../../../client/backup/stream/stream.ts';

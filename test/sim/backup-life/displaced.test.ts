@@ -1,6 +1,6 @@
 /** An owner that is paused or cut off, and may lose its series meanwhile, in virtual time. */
 import { beforeAll, expect, it } from 'vitest';
-import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
+import { restoreFrom } from '../../../client/backup/restore/cluster.ts';
 import { retireContinuous } from '../../../client/backup/stream/continuous.ts';
 import { takeOver } from '../../../client/backup/stream/handover.ts';
 import { useVirtualTime } from './machine.ts';

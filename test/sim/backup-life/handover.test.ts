@@ -1,6 +1,6 @@
 /** What a machine without a volume leaves to the next one, in virtual time. */
 import { beforeAll, expect, it } from 'vitest';
-import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
+import { restoreFrom } from '../../../client/backup/restore/cluster.ts';
 import { StartUp } from '../../../client/backup/start-up.ts';
 import { Machine, newSite, useVirtualTime } from './machine.ts';
 

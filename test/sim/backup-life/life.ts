@@ -1,7 +1,7 @@
 /** One life of a series: machines write, idle, pause, crash, overlap, and are copied, restored and drilled, under faults. */
 import assert from 'node:assert/strict';
 import { BackupFault, TargetFault } from '../../../client/backup/fault.ts';
-import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
+import { restoreFrom } from '../../../client/backup/restore/cluster.ts';
 import { backUp } from '../../../client/backup/run.ts';
 import { takeOver } from '../../../client/backup/stream/handover.ts';
 import { pickMoment } from '../../../client/backup/stream/pick.ts';

@@ -3,7 +3,7 @@ import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { markOf } from '../../../client/backup/load/close.ts';
 import { writeMark } from '../../../client/backup/load/marks.ts';
 import { NodeCalls } from '../../../client/backup/node-calls.ts';
-import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
+import { restoreFrom } from '../../../client/backup/restore/cluster.ts';
 import { spansOf } from '../../../client/backup/stream/spans.ts';
 import { queue } from '../../../client/layers/queue/queue.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';

@@ -13,7 +13,7 @@ import { Loopback, type Outbox } from '../../../node/membership/outbox.ts';
 import { Topology } from '../../../node/membership/topology.ts';
 import { Kind, type JournalRecord } from '../../../node/store/records.ts';
 import { Batches } from '../../../node/commit/coordinator/batches.ts';
-import { Rounds } from '../../../node/commit/coordinator/rounds.ts';
+import { Rounds } from '../../../node/commit/coordinator/flow/rounds.ts';
 import { HybridClock } from '../../../node/commit/clock.ts';
 import { CommitCore } from '../../../node/commit/core.ts';
 import { Ledger } from '../../../node/commit/replica/ledger.ts';

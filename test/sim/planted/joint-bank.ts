@@ -2,7 +2,7 @@
  * Moves money between the cluster and two simulated databases. Clients are killed, paused and cut off at the steps of `tx.join`,
  * databases and nodes crash, and an impatient operator recovers branches of live transactions.
  */
-import { drawLine } from '../../../client/backup/new-timeline.ts';
+import { drawLine } from '../../../client/backup/restore/new-timeline.ts';
 import { commitProtocols, DtpError, featurePrefix, type Database } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { simulate, type SimulatedDatabase, type Simulation } from '../../../node/testing/index.ts';

@@ -1,7 +1,7 @@
 /** Restores a backup of a simulated run into a second cluster. */
 import type { Backup } from '../../../client/backup/backup.ts';
-import { restoreByTransactions } from '../../../client/backup/restore-by-transactions.ts';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreByTransactions } from '../../../client/backup/restore/by-transactions.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { wallMsOf } from '../../../client/wire/instants.ts';
 import type { Simulation } from '../../../node/testing/index.ts';
 import { inCluster } from '../../unit/backup/scene.ts';

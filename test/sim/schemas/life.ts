@@ -1,6 +1,6 @@
 /** An application's life: deployments, rollbacks and migrations, with kills, moves and restores, compared with a model. */
 import { isDeepStrictEqual } from 'node:util';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { tenantMark } from '../../../client/formats/tenant-keys.ts';
 import { DtpError, type Database, type MigrateProgress } from '../../../client/index.ts';

@@ -1,12 +1,12 @@
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { Backup } from '../../../client/backup/backup.ts';
 import { writeManifest } from '../../../client/backup/manifest.ts';
-import { reconcile } from '../../../client/backup/reconcile.ts';
+import { reconcile } from '../../../client/backup/restore/reconcile.ts';
 import { setRestoreGate } from '../../../client/backup/load/restore-gate.ts';
-import { restoreByTransactions } from '../../../client/backup/restore-by-transactions.ts';
+import { restoreByTransactions } from '../../../client/backup/restore/by-transactions.ts';
 import { allKeys, join } from '../../../client/backup/rows.ts';
 import { extendSeries, namesInSeries, openBase, pickBackup } from '../../../client/backup/series.ts';
-import { Sorter } from '../../../client/backup/sorter.ts';
+import { Sorter } from '../../../client/backup/restore/sorter.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { rowOf } from '../../../client/cli/interchange/entry.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';

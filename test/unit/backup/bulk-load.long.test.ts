@@ -1,7 +1,7 @@
 /** Restores by a bulk load. test/sim/workloads/loads.ts runs them under faults. */
 import { beforeAll, expect, it, vi } from 'vitest';
 import type { Backup } from '../../../client/backup/backup.ts';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { entriesIn, entriesOf, fill, inCluster } from './scene.ts';

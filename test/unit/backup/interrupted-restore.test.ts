@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { RawCluster } from '../../../client/backup/cluster.ts';
 import { closeIfEmpty } from '../../../client/backup/load/close.ts';
-import { restoreByTransactions } from '../../../client/backup/restore-by-transactions.ts';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreByTransactions } from '../../../client/backup/restore/by-transactions.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';

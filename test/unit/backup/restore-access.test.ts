@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { mergeAccess } from '../../../client/backup/restore-access.ts';
+import { mergeAccess } from '../../../client/backup/restore/access.ts';
 import { firstRecord } from '../../../client/wire/auth/access-record.ts';
 
 const first = firstRecord(Buffer.alloc(32));

@@ -1,8 +1,8 @@
 /** A restore with `pauseWork`: no worker gets a restored job until the pause is ended. */
 import { expect, it, vi } from 'vitest';
 import { RawCluster } from '../../../client/backup/cluster.ts';
-import { isPauseRequested } from '../../../client/backup/restore-pause.ts';
-import { closeForRestore, restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { isPauseRequested } from '../../../client/backup/restore/pause.ts';
+import { closeForRestore, restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { queue, saga, workflow } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';

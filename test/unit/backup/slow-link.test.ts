@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { Backup } from '../../../client/backup/backup.ts';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { digestCountOf } from '../../../client/formats/blocks/packed-digests.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { RawCluster } from '../../../client/backup/cluster.ts';
 import type { Folder } from '../../../client/backup/folder.ts';
 import { bulkLoad } from '../../../client/backup/load/bulk-load.ts';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { isTransient } from '../../../client/backup/schedule.ts';
 import { extendSeries, namesInSeries } from '../../../client/backup/series.ts';
 import { Catalog } from '../../../client/backup/stream/catalog.ts';

@@ -9,7 +9,7 @@ import { select } from '../../../client/ranges/selector.ts';
 import { nameConflicts } from '../../../client/transaction/conflicts.ts';
 import { ConflictCounts } from '../../../client/wire/conflict-counts.ts';
 import { AbortReason, Tag } from '../../../client/wire/messages/messages.ts';
-import { RecentConflicts } from '../../../node/commit/coordinator/recent-conflicts.ts';
+import { RecentConflicts } from '../../../node/commit/coordinator/contention/recent-conflicts.ts';
 import { simulate } from '../../../node/testing/index.ts';
 
 const lostAt = (key, reason = AbortReason.stale) => [Tag.aborted, 1, reason, key && encodeKey(key), null, 0, null];

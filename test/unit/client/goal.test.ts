@@ -1,7 +1,7 @@
 /** Where partitions go in a membership change, and that few of them move. */
 import { describe, expect, it } from 'vitest';
 import { planFor, type ChangePlan } from '../../../client/admin/change-plan.ts';
-import { isSatisfied, type ChangeRequest } from '../../../client/admin/change-request.ts';
+import { isSatisfied, type ChangeRequest } from '../../../client/admin/membership/change-request.ts';
 import { fullViewOf, groupsIn, listOf, type FullView, type Goal } from '../../../client/wire/placement/full-view.ts';
 import { Placement } from '../../../client/wire/placement/placement.ts';
 import { successorBy, type GoalProposal } from '../../../client/wire/placement/proposal.ts';

@@ -13,7 +13,7 @@ import { Logins } from '../../../node/access/logins.ts';
 import { GuardedRuntime } from '../../../node/embedded/guarded-runtime.ts';
 import { HostedNode } from '../../../node/embedded/hosted-node.ts';
 import { attach } from '../../../node/embedded/memory.ts';
-import { PageCache } from '../../../node/runtime/page-cache.ts';
+import { PageCache } from '../../../node/runtime/lmdb/page-cache.ts';
 import { slotOf } from '../../../node/store/hash.ts';
 import { dataKeyText } from '../../../node/store/rows.ts';
 import { closeStore, openStore, partitionOf } from '../store/helpers.ts';

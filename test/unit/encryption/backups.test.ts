@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { Backup } from '../../../client/backup/backup.ts';
 import { EncryptedFolder } from '../../../client/backup/encrypted-folder.ts';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { extendSeries } from '../../../client/backup/series.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { ReplaceableTable } from '../../../node/runtime/replaceable-table.ts';
+import { ReplaceableTable } from '../../../node/runtime/lmdb/replaceable-table.ts';
 import { TableCopies } from '../../../node/runtime/table-copies.ts';
 import { failureOf, newPath } from '../embedded/helpers.ts';
 

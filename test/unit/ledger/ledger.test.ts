@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { space, verifyProof } from '../../../client/index.ts';
 import { decodeKey } from '../../../client/keys/keys.ts';

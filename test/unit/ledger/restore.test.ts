@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { fill, inCluster } from '../backup/scene.ts';

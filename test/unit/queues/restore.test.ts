@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { restoreByTransactions } from '../../../client/backup/restore-by-transactions.ts';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreByTransactions } from '../../../client/backup/restore/by-transactions.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { queue, RetryLater, saga, workflow } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';

@@ -1,6 +1,6 @@
 /** Keys that are not valid tuples are refused on write, and are harmless if an earlier release stored them. */
 import { expect, it } from 'vitest';
-import { reconcile } from '../../../client/backup/reconcile.ts';
+import { reconcile } from '../../../client/backup/restore/reconcile.ts';
 import { allKeys, type Pair } from '../../../client/backup/rows.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { encodeValue } from '../../../client/wire/values/values.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { planFor } from '../../../client/admin/change-plan.ts';
-import { isSatisfied } from '../../../client/admin/change-request.ts';
+import { isSatisfied } from '../../../client/admin/membership/change-request.ts';
 import { describePlan } from '../../../client/cli/output/change-text.ts';
 import { ReplicaGroups } from '../../../client/diagnosis/replicas.ts';
 import { describeSurvival, survivalOf } from '../../../client/diagnosis/survival.ts';

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { betweenPrefetches, lmdbPageSource } from '../../../node/runtime/lmdb-page-source.ts';
-import { PageLoader } from '../../../node/runtime/page-loader.ts';
+import { betweenPrefetches, lmdbPageSource } from '../../../node/runtime/lmdb/page-source.ts';
+import { PageLoader } from '../../../node/runtime/lmdb/page-loader.ts';
 
 const keys = (count: number): Buffer[] => Array.from({ length: count }, () => Buffer.of(1));
 

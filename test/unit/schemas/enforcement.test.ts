@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { spaceIdOf, spaceRowKey } from '../../../client/formats/space-record.ts';
 import { featureFamily } from '../../../client/keys/feature-keys.ts';

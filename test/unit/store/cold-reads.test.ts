@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { BlockWriter } from '../../../client/formats/blocks/block.ts';
 import { holdFamily } from '../../../client/formats/holds.ts';
 import { diskReadsPerSecond, Scrub } from '../../../node/anti-entropy/scrub.ts';
-import { waiting } from '../../../node/store/cold-reads.ts';
+import { waiting } from '../../../node/store/reading/cold-reads.ts';
 import { slotOf } from '../../../node/store/hash.ts';
 import { readPage } from '../../../node/store/history/pages.ts';
 import { indexKey } from '../../../node/store/rows.ts';

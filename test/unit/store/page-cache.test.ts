@@ -1,7 +1,7 @@
 /** Which readers wait for the disk, and for how long. */
 import { expect, it } from 'vitest';
-import { byKey, Miss, PageCache } from '../../../node/runtime/page-cache.ts';
-import { TimedFaults } from '../../../node/runtime/page-faults.ts';
+import { byKey, Miss, PageCache } from '../../../node/runtime/lmdb/page-cache.ts';
+import { TimedFaults } from '../../../node/runtime/lmdb/page-faults.ts';
 
 const pageBytes = 4_096;
 const keyOf = (page: number): Buffer => Buffer.from(String(page));

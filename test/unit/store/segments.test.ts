@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { BlockWriter } from '../../../client/formats/blocks/block.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { familyOf } from '../../../client/wire/placement/families.ts';
-import { RowSum } from '../../../node/store/absence.ts';
+import { RowSum } from '../../../node/store/reading/absence.ts';
 import { slotOf } from '../../../node/store/hash.ts';
 import { dataKeyText } from '../../../node/store/rows.ts';
 import type { LeafSegments } from '../../../node/store/segments/segments.ts';

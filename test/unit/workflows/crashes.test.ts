@@ -1,7 +1,7 @@
 /** Workers that die or pause at chosen moments, a restore, and two seeds of the simulated shop. */
 import { expect, it } from 'vitest';
-import { restoreByTransactions } from '../../../client/backup/restore-by-transactions.ts';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreByTransactions } from '../../../client/backup/restore/by-transactions.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { PermanentError, workflow, type Database, type Transaction } from '../../../client/index.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';

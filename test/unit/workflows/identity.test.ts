@@ -2,8 +2,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { restoreByTransactions } from '../../../client/backup/restore-by-transactions.ts';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreByTransactions } from '../../../client/backup/restore/by-transactions.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { PermanentError, queue, workflow } from '../../../client/index.ts';
 import { workflowKeys } from '../../../client/layers/workflow/rows.ts';

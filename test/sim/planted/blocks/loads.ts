@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { bulkLoad, type LoadContent } from '../../../../client/backup/load/bulk-load.ts';
 import { contentOfRows } from '../../../../client/backup/load/contents.ts';
 import { inspectNodes } from '../../../../client/backup/load/node-reports.ts';
-import { Sorter } from '../../../../client/backup/sorter.ts';
+import { Sorter } from '../../../../client/backup/restore/sorter.ts';
 import { encodeKey } from '../../../../client/keys/keys.ts';
 import { encodeValue } from '../../../../client/wire/values/values.ts';
 import { MemoryDisk } from '../../memory-folder.ts';

@@ -91,7 +91,7 @@ export const backupBugs: readonly PlantedBug[] = [
     wrong: 'A new machine restores while the former owner still writes.',
     patches: [
       {
-        module: 'client/backup/restore-at-open.ts',
+        module: 'client/backup/restore/at-open.ts',
         find: "withLock($job, $work, { lock: 'stream', waits: false })",
         replace: "restore($job).then(() => withLock($job, $work, { lock: 'stream', waits: false }))",
       },

@@ -2,7 +2,7 @@
 import type { PlantedBug } from '../bug.ts';
 
 const gate = 'node/commit/replica/cold-gate.ts';
-const pool = 'node/runtime/lmdb-page-source.ts';
+const pool = 'node/runtime/lmdb/page-source.ts';
 
 const bug = (name: string, wrong: string, module: string, find: string, replace: string): PlantedBug => ({
   name,

@@ -84,7 +84,7 @@ export const collectingBugs: readonly PlantedBug[] = [
     faults: needs.rot,
     needsHealing: true,
     wrong: 'A scrub looks at checksums alone: a row that is gone has none.',
-    patches: [{ module: 'node/store/branch-reading.ts', find: '$digests.branchIs($partition, $branch, $lanes)',
+    patches: [{ module: 'node/store/reading/branch-reading.ts', find: '$digests.branchIs($partition, $branch, $lanes)',
       replace: '$lanes.length > 0' }],
   },
 ];

@@ -55,6 +55,6 @@ export const pairBatchBugs: readonly PlantedBug[] = [
     'member-blamed-for-another',
     'A member counts an attempt for the stale read of another.',
     { find: '$isOwn ? $refusal : causedByOthers', replace: '$refusal' },
-    'batch-aborts',
+    'flow/batch-aborts',
   ),
 ];

@@ -1,7 +1,7 @@
 /** Planted bugs in message rounds: parts that affect each other, and errors in the state that they share. */
 import type { PlantedBug } from '../bug.ts';
 
-const rounds = 'node/commit/coordinator/rounds.ts';
+const rounds = 'node/commit/coordinator/flow/rounds.ts';
 const batches = 'node/commit/coordinator/batches.ts';
 const independence = { trial: 'independence' } as const;
 

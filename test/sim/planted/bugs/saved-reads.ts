@@ -80,7 +80,7 @@ export const savedReadBugs: readonly PlantedBug[] = [
     wrong: 'A changed read whose value cannot be sent is reported as unchanged.',
     patches: [
       {
-        module: 'node/commit/coordinator/rerun-values.ts',
+        module: 'node/commit/coordinator/contention/rerun-values.ts',
         in: 'changedReads',
         find: '$fresh.length === 3 * $keys.length',
         replace: 'true',
@@ -92,7 +92,7 @@ export const savedReadBugs: readonly PlantedBug[] = [
     wrong: 'A coordinator reports keys as unchanged of which it has no copy.',
     patches: [
       {
-        module: 'node/commit/coordinator/rerun-values.ts',
+        module: 'node/commit/coordinator/contention/rerun-values.ts',
         in: 'changedReads',
         find: '!$partitions.every($isServed)',
         replace: 'false',
@@ -104,7 +104,7 @@ export const savedReadBugs: readonly PlantedBug[] = [
     wrong: 'A coordinator reports a range as unchanged of which it has only a part.',
     patches: [
       {
-        module: 'node/commit/coordinator/rerun-values.ts',
+        module: 'node/commit/coordinator/contention/rerun-values.ts',
         in: 'unchangedRanges',
         find: '$topology.own.length === $topology.view.partitions',
         replace: 'true',
@@ -198,7 +198,7 @@ export const savedReadBugs: readonly PlantedBug[] = [
     wrong: 'The status names conflicting keys that its viewer may not read.',
     patches: [
       {
-        module: 'node/commit/coordinator/recent-conflicts.ts',
+        module: 'node/commit/coordinator/contention/recent-conflicts.ts',
         in: 'report',
         find: '$counts.filter($mayRead)',
         replace: '$counts',

@@ -122,7 +122,7 @@ export const schemaBugs: readonly PlantedBug[] = [
     { module: 'client/ranges/index-coverage.ts', find: '!isConfirmed($state, $defined)', replace: 'false' },
   ),
   inModel('records-not-restored', 'A restore brings back the rows, but not the version in force.', {
-    module: 'client/backup/restore-cluster.ts',
+    module: 'client/backup/restore/cluster.ts',
     find: 'restoreSpaceRecords($cluster, $contents.spaceRecords)',
     replace: 'Promise.resolve()',
   }),

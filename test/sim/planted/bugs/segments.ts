@@ -102,7 +102,9 @@ export const segmentBugs: readonly PlantedBug[] = [
     name: 'suspect-gap-unchecked',
     wrong:
       'Only the segments next to the last intact row are checked, and not those that a misled scan has passed over.',
-    patches: [{ module: 'node/store/scan-guard.ts', in: 'reached', find: 'if ($isSuspect) $close', replace: '' }],
+    patches: [
+      { module: 'node/store/reading/scan-guard.ts', in: 'reached', find: 'if ($isSuspect) $close', replace: '' },
+    ],
   },
   {
     name: 'segments-below-level',

@@ -59,7 +59,9 @@ export const shortcutBugs: readonly PlantedBug[] = [
   {
     name: 'gap-beyond-neighbour',
     wrong: 'A gap includes the rows after it.',
-    patches: [{ module: 'node/store/family-gaps.ts', in: 'exclude', find: 'this.before = $stored;', replace: '' }],
+    patches: [
+      { module: 'node/store/reading/family-gaps.ts', in: 'exclude', find: 'this.before = $stored;', replace: '' },
+    ],
   },
   {
     name: 'replay-unbounded',

@@ -4,7 +4,7 @@ import { Tag, type Vote } from '../../../../client/wire/messages/messages.ts';
 import type { Decision, Key } from '../../../../client/wire/messages/transaction.ts';
 import { Topology } from '../../../../node/membership/topology.ts';
 import { parseBody } from '../../../../node/commit/body.ts';
-import { CommitPaths } from '../../../../node/commit/coordinator/commit-paths.ts';
+import { CommitPaths } from '../../../../node/commit/coordinator/flow/commit-paths.ts';
 import { Coordinator } from '../../../../node/commit/coordinator/coordinator.ts';
 import type { Refusal } from '../../../../node/commit/coordinator/coordination.ts';
 import { protocolNumber, type CommitProtocolName } from '../../../../client/wire/messages/protocols.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Gathered, Tag, type Message } from '../../../../client/wire/messages/messages.ts';
-import { SingleCoordinatorMode } from '../../../../node/commit/coordinator/single-coordinator.ts';
+import { SingleCoordinatorMode } from '../../../../node/commit/coordinator/flow/single-coordinator.ts';
 
 function stage({ self = 'n1', nodes = 7, windowMs = 500 } = {}) {
   const members = Array.from({ length: nodes }, (_, i) => ({ id: `n${i + 1}`, url: '', weight: 1, zone: null }));

@@ -5,7 +5,7 @@ import { AbortReason, Tag, Vote, type Commit, type Failed } from '../../../../cl
 import { ABORT } from '../../../../client/wire/messages/transaction.ts';
 import { listOf } from '../../../../client/wire/placement/full-view.ts';
 import { parseBody, type ParsedBody } from '../../../../node/commit/body.ts';
-import { PairBatchLimit } from '../../../../node/commit/coordinator/batch-aborts.ts';
+import { PairBatchLimit } from '../../../../node/commit/coordinator/flow/batch-aborts.ts';
 import { Batches, type BatchMember } from '../../../../node/commit/coordinator/batches.ts';
 import { isAloneAcrossGroups, type PendingCommit } from '../../../../node/commit/coordinator/pending-commit.ts';
 import { protocols } from '../../../../node/commit/protocols/registry.ts';

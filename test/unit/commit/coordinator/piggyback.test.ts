@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Piggyback } from '../../../../node/commit/coordinator/piggyback.ts';
+import { Piggyback } from '../../../../node/commit/coordinator/flow/piggyback.ts';
 
 function setUp({ isEnabled = true } = {}) {
   const state = { nowMs: 0, isHolding: false, timersSet: 0 };

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { Tag } from '../../../../client/wire/messages/messages.ts';
 import { Reads } from '../../../../node/commit/reads/quorum-reads.ts';
-import { waiting } from '../../../../node/store/cold-reads.ts';
+import { waiting } from '../../../../node/store/reading/cold-reads.ts';
 
 function waitingPeek({ isFull = false } = {}) {
   const state = { answers: [], holder: null, isInSync: true, loaded: undefined };

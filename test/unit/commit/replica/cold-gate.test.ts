@@ -2,8 +2,8 @@ import { expect, it } from 'vitest';
 import { Tag } from '../../../../client/wire/messages/messages.ts';
 import { encodeParsed, parseBody } from '../../../../node/commit/body.ts';
 import { ColdGate, heldBytesMax } from '../../../../node/commit/replica/cold-gate.ts';
-import { PageCache } from '../../../../node/runtime/page-cache.ts';
-import { ColdReads } from '../../../../node/store/cold-reads.ts';
+import { PageCache } from '../../../../node/runtime/lmdb/page-cache.ts';
+import { ColdReads } from '../../../../node/store/reading/cold-reads.ts';
 
 const partitionOf = () => 0;
 const bodyOf = (keys, bytes = 1) => encodeParsed([[], keys.flatMap((key) => [key, Buffer.alloc(bytes)])], partitionOf);

@@ -1,0 +1,43 @@
+/** The rows of a backup as a restore writes them. */
+import { discardedRow } from '../../formats/holds.ts';
+import { recordToRestore } from '../../layers/join/restored.ts';
+import { valueToRestore } from '../../layers/queue/rows/restored.ts';
+import { isHoldKey, isInHoldRange } from '../../wire/placement/hold-range.ts';
+import type { Row, Rows } from '../rows.ts';
+
+export const restoredValue = ({ key, version, value }: Row): Row['value'] =>
+  valueToRestore(key, version, recordToRestore(key, value));
+
+export interface RowToRestore extends Row {
+  /** The row in the backup, if its value differs. */
+  readonly original?: Row;
+}
+
+/**
+ * The transaction of a hold had not committed at the backup's timestamp, and nothing would decide it. So its locks are omitted, and its
+ * writes become discarded rows. `keepsDiscarded`: the cluster's feature level allows those.
+ */
+export async function* rowsToRestore(
+  rows: Rows,
+  keepsDiscarded: boolean,
+  onOmitted?: (row: Row) => void,
+): AsyncGenerator<RowToRestore[]> {
+  for await (const batch of rows) {
+    const kept: RowToRestore[] = [];
+    for (const row of batch) {
+      const restored = isInHoldRange(row.key) ? keepsDiscarded && asDiscarded(row) : row;
+      if (restored) kept.push(restored);
+      else onOmitted?.(row);
+    }
+    if (kept.length === 0) continue;
+    yield kept.map((row) => {
+      const value = restoredValue(row);
+      return value === row.value ? row : { ...row, value, original: row };
+    });
+  }
+}
+
+function asDiscarded(row: Row): RowToRestore | undefined {
+  const discarded = row.value && discardedRow(row.key, row.value, isHoldKey(row.key) ? 'restore' : 'earlier-timeline');
+  return discarded ? { ...row, ...discarded, original: row } : undefined;
+}

@@ -1,0 +1,53 @@
+/** Commits that count only if a semisynchronous replica has confirmed them. */
+import { participantError } from '../../layers/join/participant.ts';
+
+type Rows = (sql: string) => Promise<(string | undefined)[][]>;
+
+/** By the part of each name that MySQL and MariaDB share. */
+async function show(rows: Rows, what: 'VARIABLES' | 'STATUS'): Promise<Map<string, string | undefined>> {
+  const found = await rows(`SHOW GLOBAL ${what} LIKE 'rpl_semi_sync_%'`);
+  return new Map(found.map(([name = '', value]) => [name.replace(/^rpl_semi_sync_(?:master|source)_/i, ''), value]));
+}
+
+export class Semisync {
+  isEnabled = false;
+  readonly #participant: string;
+  readonly #warned = new Set<string>();
+  #waitsWithoutReplica = true;
+
+  constructor(participant: string) {
+    this.#participant = participant;
+  }
+
+  async readSettings(rows: Rows): Promise<void> {
+    const settings = await show(rows, 'VARIABLES');
+    this.isEnabled = settings.get('enabled') === 'ON';
+    this.#waitsWithoutReplica = (settings.get('wait_no_slave') ?? settings.get('wait_no_replica')) !== 'OFF';
+    if (this.isEnabled && settings.get('wait_point') === 'AFTER_COMMIT')
+      this.#warn('XA PREPARE may not wait for a replica', 'Set the semisynchronous wait point to AFTER_SYNC.');
+  }
+
+  /** If its wait is cancelled or times out, the server reports success. Only a counter of all sessions shows that. */
+  async replicated<T>(rows: Rows, commit: () => Promise<T>): Promise<T> {
+    if (!this.isEnabled) return commit();
+    const before = await show(rows, 'STATUS');
+    const result = await commit();
+    const advice = "Check the replicas with SHOW STATUS LIKE 'Rpl_semi_sync%'.";
+    // The server's settings choose availability then.
+    if (before.get('status') !== 'ON' || (before.get('clients') === '0' && !this.#waitsWithoutReplica))
+      this.#warn('the server has fallen back to asynchronous replication', advice);
+    else if ((await show(rows, 'STATUS')).get('no_tx') !== before.get('no_tx')) {
+      const problem =
+        'a wait for the semisynchronous replica was cancelled or timed out, so a failover could lose the change.';
+      throw participantError('unavailable', this.#participant, problem, advice);
+    }
+    return result;
+  }
+
+  #warn(problem: string, advice: string): void {
+    if (this.#warned.has(problem)) return;
+    this.#warned.add(problem);
+    const message = `Participant "${this.#participant}": ${problem}, so a failover could lose a branch. ${advice}`;
+    process.emitWarning(message, 'DtpWarning');
+  }
+}

@@ -1,0 +1,83 @@
+/** What nested transactions need to know about MySQL's queries. */
+import { takesLock, traitsOf } from '../nesting/statement-traits.ts';
+
+/** Strings, quoted names, and the comments that the server does not execute. */
+export const inertText = /'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|`[^`]*`|\/\*(?!M?!).*?\*\/|(?:#|--\s)[^\n]*/gs;
+const token =
+  /[();]|(?<![\w.$@:])(?:select|union|intersect|except|for\s+(?:update|share)|lock\s+in|order\s+by|limit)\b|$/gi;
+
+export const withoutComments = (text: string): string =>
+  text.replaceAll(inertText, (inert) => (/^['"`]/.test(inert) ? inert : ' '));
+
+export function takesSnapshot(text: string): boolean {
+  if (!/\b(?:select|call)\b/i.test(text)) return false;
+  const traits = traitsOf(text);
+  return traits.tables === null ? !takesLock(traits) : traits.tables.length > 0;
+}
+
+/** The statement, or the text in a parenthesis. */
+interface Query {
+  /** Where its current SELECT starts. */
+  start?: number | undefined;
+  hasLock?: boolean;
+  isUnion?: boolean;
+}
+
+/**
+ * Adds a locking clause to the query and to each subquery, which the outer clause does not reach. Each part of a union needs parentheses
+ * for that. Undefined if the text has no query.
+ */
+export function withLocks(text: string, clause: string): string | undefined {
+  const code = text.replaceAll(inertText, (inert) => ' '.repeat(inert.length));
+  if (!/\bselect\b/i.test(code)) return undefined;
+  const insertions: [index: number, text: string][] = [];
+  const endSelect = (query: Query, index: number): void => {
+    if (query.start === undefined) return;
+    if (query.hasLock !== true) insertions.push([index, `\n${clause}`]);
+    if (query.isUnion === true) insertions.push([query.start, '('], [index, '\n) ']);
+    query.start = undefined;
+  };
+  const open: Query[] = [{}];
+  for (const { 0: word, index } of code.matchAll(token)) {
+    if (open.length === 0) open.push({});
+    const query = open.at(-1) as Query;
+    if (word === '(') open.push({});
+    else if (word.length <= 1) endSelect(open.pop() as Query, index);
+    else if (/^select/i.test(word)) Object.assign(query, { start: index, hasLock: false });
+    else if (/^(?:for|lock)/i.test(word)) query.hasLock = true;
+    else if (/^(?:union|intersect|except)/i.test(word)) endSelect(Object.assign(query, { isUnion: true }), index);
+    // After the last part, ORDER BY and LIMIT belong to the whole union.
+    else if (query.isUnion === true) endSelect(query, index);
+  }
+  let [result, copied] = ['', 0];
+  for (const [index, inserted] of insertions.sort(([a], [b]) => a - b)) {
+    result += text.slice(copied, index) + inserted;
+    copied = index;
+  }
+  return result + text.slice(copied);
+}
+
+/** Selects the tables and views with these names, in the current database and in `schemas`. Both are lists of literals. */
+export const selectTables = (names: string, schemas: string): string => `
+  SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE FROM information_schema.TABLES
+  WHERE (TABLE_SCHEMA = DATABASE() OR LOWER(TABLE_SCHEMA) IN (${schemas})) AND LOWER(TABLE_NAME) IN (${names})`;
+
+/** Selects the `Definition`s of these names, which are a list of literals. For those of writes, MariaDB opens every table. */
+export function selectDefinitions(names: string, hasWrites: boolean): string {
+  const where = (schema: string, name: string): string =>
+    `WHERE (${schema} = DATABASE() OR LOWER(${schema}) IN (${names})) AND LOWER(${name}) IN (${names})`;
+  const row = (...columns: string[]): string => columns.map((column) => `CAST(${column} AS BINARY)`).join();
+  const viewType = "IF(IS_UPDATABLE = 'YES' AND VIEW_DEFINITION NOT LIKE '%(select %', 'view', 'code')";
+  const ofQueries = `
+    SELECT ${row('TABLE_NAME', viewType, "NULLIF(VIEW_DEFINITION, '')")}
+      FROM information_schema.VIEWS ${where('TABLE_SCHEMA', 'TABLE_NAME')}
+    UNION ALL SELECT ${row('ROUTINE_NAME', "'code'", "COALESCE(ROUTINE_DEFINITION, IF(SQL_DATA_ACCESS = 'NO SQL', '', NULL))")}
+      FROM information_schema.ROUTINES ${where('ROUTINE_SCHEMA', 'ROUTINE_NAME')}`;
+  if (!hasWrites) return ofQueries;
+  return `${ofQueries}
+    UNION ALL SELECT ${row('EVENT_OBJECT_TABLE', "'trigger'", 'ACTION_STATEMENT')}
+      FROM information_schema.TRIGGERS ${where('EVENT_OBJECT_SCHEMA', 'EVENT_OBJECT_TABLE')}
+    UNION ALL SELECT ${row('REFERENCED_TABLE_NAME', "'cascade'", "CONCAT('update ', TABLE_NAME)")}
+      FROM information_schema.REFERENTIAL_CONSTRAINTS ${where('CONSTRAINT_SCHEMA', 'REFERENCED_TABLE_NAME')}
+      AND CONCAT(UPDATE_RULE, DELETE_RULE) RLIKE 'CASCADE|SET'`;
+}

@@ -1,0 +1,216 @@
+/** What nested transactions need of MySQL and MariaDB. */
+import { isDeepStrictEqual } from 'node:util';
+import type { PoolConnection, TypeCast } from 'mysql2/promise';
+import type { RowState } from '../nesting/fresh-reads.ts';
+import type { Definition, Effect } from '../nesting/indirect-use.ts';
+import { selectDefinitions, selectTables, takesSnapshot, withoutComments, withLocks } from './reads.ts';
+import type { SavepointHost, Scope, Statement } from '../nesting/savepoints.ts';
+import type { Query } from '../nesting/spare-reads.ts';
+import { isWriting, traitsOf } from '../nesting/statement-traits.ts';
+
+export interface MysqlBranch {
+  /** The participant's option. */
+  readonly isolation: string | undefined;
+  readonly sharedSnapshot: boolean;
+  /** What the branches of one participant share. */
+  readonly owner: object;
+  /** Borrows another connection without waiting for the pool. */
+  spare(): Promise<PoolConnection>;
+  /** Begins the branch again at another isolation level. */
+  beginAgain(level: string): Promise<void>;
+  /** Has the expression evaluated once when the connection returns to its pool. */
+  atRelease(expression: string): void;
+}
+
+/** Arrays of text, whatever row format the application has configured for its pool. */
+export async function rowsIn<Row = string[]>(connection: PoolConnection, sql: string): Promise<Row[]> {
+  const [rows] = await connection.query({
+    sql,
+    rowsAsArray: true,
+    nestTables: false,
+    typeCast: (field) => field.string('utf8'),
+  });
+  return rows as Row[];
+}
+
+async function bytesIn(connection: PoolConnection, { text, values }: Query, timeout?: number): Promise<unknown[]> {
+  const typeCast: TypeCast = (field) => field.buffer()?.toString('hex');
+  const options = { sql: text, rowsAsArray: true, nestTables: false, typeCast, ...(timeout && { timeout }) };
+  return (await connection.query(options, values as never))[0] as unknown[];
+}
+
+/** A larger table is not worth locking. */
+const comparedRowsMax = 1_000;
+/** A statement that does nothing else. */
+const loneRelease = /^(?:select|do)\s+release_lock\s*\((?:[^()]|\([^()]*\))*\)(?:\s+(?:as\s+)?\w+)?[\s;]*$/;
+/** Reading the counter costs a round trip, so the branches of a participant do it only after one of them has needed it. */
+const needsCounter = new WeakSet<object>();
+/** By participant, the queries whose shared lock was followed by a deadlock in a write to their table. */
+const precedeWrites = new WeakMap<object, Set<string>>();
+const deadlock = 1213;
+const rememberedQueriesMax = 1_000;
+
+export class MysqlScopes implements SavepointHost<unknown[]> {
+  readonly owner: object;
+  readonly sharedSnapshot: boolean;
+  readonly hasOwnIsolation: boolean;
+  readonly setsRunningTransaction = false;
+  readonly takesSnapshot = takesSnapshot;
+  readonly #connection: PoolConnection;
+  readonly #branch: MysqlBranch;
+  #isolation: string | undefined;
+  #hasWork = false;
+  #hasSnapshot = false;
+  #counterAtSnapshot: string | undefined;
+  /** The table of each query that has got a shared lock. */
+  readonly #sharedReads = new Map<string, string>();
+
+  constructor(connection: PoolConnection, branch: MysqlBranch) {
+    this.owner = branch.owner;
+    this.sharedSnapshot = branch.sharedSnapshot;
+    this.hasOwnIsolation = branch.isolation !== undefined;
+    this.#connection = connection;
+    this.#branch = branch;
+    this.#isolation = branch.isolation;
+  }
+
+  async before({ text }: Statement<unknown>): Promise<string> {
+    this.#hasWork = true;
+    if (this.#hasSnapshot || !takesSnapshot(text)) return text;
+    this.#hasSnapshot = true;
+    if (needsCounter.has(this.owner)) this.#counterAtSnapshot = await this.#readCounter();
+    return text;
+  }
+
+  asCurrentRead(text: string): string | undefined {
+    const { kind, tables, words } = traitsOf(text);
+    const [query, [table, other] = []] = [words.replaceAll(/\b\d+\b/g, '?'), tables ?? undefined];
+    if (precedeWrites.get(this.owner)?.has(query) === true) return withLocks(text, 'FOR UPDATE');
+    if (kind === 'read' && table !== undefined && other === undefined) this.#sharedReads.set(query, table);
+    return withLocks(text, 'LOCK IN SHARE MODE');
+  }
+
+  onError(text: string, error: unknown): void {
+    if ((error as { errno?: unknown }).errno !== deadlock) return;
+    const traits = traitsOf(text);
+    if (!isWriting(traits)) return;
+    const known = precedeWrites.get(this.owner) ?? new Set();
+    for (const [query, table] of this.#sharedReads)
+      if (traits.tables?.[0] === table && known.size < rememberedQueriesMax) known.add(query);
+    precedeWrites.set(this.owner, known);
+  }
+
+  rowsOf(query: Query, spareLimitMs?: number): Promise<unknown> {
+    return spareLimitMs === undefined
+      ? bytesIn(this.#connection, query)
+      : this.#onSpare(query, 'READ COMMITTED', spareLimitMs);
+  }
+
+  /** At this level, every read needs a lock, also in functions and views. */
+  unwrittenRowsOf(query: Query, limitMs: number): Promise<unknown> {
+    return this.#onSpare(query, 'SERIALIZABLE', limitMs);
+  }
+
+  /** Reads the tables that the query's locking clause does not reach, once from the snapshot and once with that clause. */
+  async stateOfRows(query: Query, reads: readonly Effect[]): Promise<RowState> {
+    const connection = this.#connection;
+    const code = reads.filter(({ isInCode }) => isInCode);
+    const named = code.flatMap(({ tables }) => tables ?? []);
+    if (code.length === 0) return 'outdated';
+    const wordsOf = (all: readonly Effect[]): string =>
+      connection.escape(all.flatMap(({ words }) => words.split(/[^\p{L}\w$]+/u)));
+    const tables = await rowsIn(connection, selectTables(wordsOf(code), wordsOf([traitsOf(query.text), ...reads])));
+    // A function may use tables that this user cannot see.
+    if (!named.every((name) => tables.some(([, table]) => table?.toLowerCase() === name))) return 'outdated';
+    for (const [schema = '', table = '', type] of tables) {
+      if (type === 'VIEW' && named.includes(table.toLowerCase())) continue;
+      if (type === 'VIEW') return 'outdated';
+      const text = `SELECT * FROM ${connection.escapeId(`${schema}.${table}`)} LIMIT ${comparedRowsMax + 1}`;
+      const seen = await bytesIn(connection, { text });
+      if (seen.length > comparedRowsMax) return 'outdated';
+      if (!isDeepStrictEqual(seen, await bytesIn(connection, { text: `${text} LOCK IN SHARE MODE` })))
+        return 'outdated';
+    }
+    return 'current';
+  }
+
+  async #onSpare(query: Query, level: string, limitMs: number): Promise<unknown> {
+    const spare = await this.#branch.spare();
+    try {
+      await spare.query(
+        "SET @dtp_spare_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = IF(VERSION() LIKE '%MariaDB%', 0, 1)",
+      );
+      await spare.query(`SET TRANSACTION ISOLATION LEVEL ${level}`);
+      await spare.query('START TRANSACTION READ ONLY');
+      const rows = await bytesIn(spare, query, limitMs);
+      await spare.query('ROLLBACK');
+      await spare.query('SET innodb_lock_wait_timeout = @dtp_spare_wait');
+      spare.release();
+      return rows;
+    } catch (error) {
+      spare.destroy();
+      throw error;
+    }
+  }
+
+  async isSnapshotCurrent(): Promise<boolean | undefined> {
+    const counter = await this.#readCounter();
+    if (counter === undefined) return undefined;
+    needsCounter.add(this.owner);
+    return counter === this.#counterAtSnapshot;
+  }
+
+  async isolation(): Promise<string> {
+    const sql = "SHOW SESSION VARIABLES WHERE Variable_name IN ('transaction_isolation', 'tx_isolation')";
+    this.#isolation ??= String((await rowsIn(this.#connection, sql))[0]?.[1])
+      .toLowerCase()
+      .replace('-', ' ');
+    return this.#isolation;
+  }
+
+  async trySetIsolation(level: string): Promise<void> {
+    if (!this.#hasWork) await this.#branch.beginAgain((this.#isolation = level));
+  }
+
+  definitions(names: readonly string[], purpose: 'overlap' | 'snapshot'): Promise<Definition[]> {
+    return rowsIn(this.#connection, selectDefinitions(this.#connection.escape(names), purpose === 'overlap'));
+  }
+
+  /** A session can hold a named lock several times, but cannot list its locks. */
+  async keepLocks(text: string, values: unknown): Promise<boolean> {
+    if (!loneRelease.test(traitsOf(text).words)) return false;
+    const connection = this.#connection;
+    const [, name] =
+      /\brelease_lock\s*\((.*)\)/is.exec(withoutComments(connection.format(text, values as never))) ?? [];
+    const [[value, isOwn] = []] = await rowsIn(connection, `SELECT ${name}, IS_USED_LOCK(${name}) = CONNECTION_ID()`);
+    if (isOwn !== '1') return true;
+    await connection.query(`DO GET_LOCK(${connection.escape(value)}, 0)`);
+    this.#branch.atRelease(`RELEASE_LOCK(${connection.escape(value)})`);
+    return true;
+  }
+
+  async open(savepoint: string): Promise<Scope> {
+    const connection = this.#connection;
+    await connection.query(`SAVEPOINT ${savepoint}`);
+    return {
+      commit: async (isLast) => !isLast || connection.query(`RELEASE SAVEPOINT ${savepoint}`).then(() => true),
+      rollBack: () => connection.query(`ROLLBACK TO SAVEPOINT ${savepoint}`),
+    };
+  }
+
+  warn(message: string): void {
+    process.emitWarning(message, 'DtpWarning');
+  }
+
+  resultOf(): unknown[] {
+    return [
+      { fieldCount: 0, affectedRows: 0, insertId: 0, info: '', serverStatus: 3, warningStatus: 0, changedRows: 0 },
+      undefined,
+    ];
+  }
+
+  /** It rises whenever a transaction starts to write or commits. Only MariaDB shows it. */
+  async #readCounter(): Promise<string | undefined> {
+    return (await rowsIn(this.#connection, "SHOW GLOBAL STATUS LIKE 'Innodb_max_trx_id'"))[0]?.[1];
+  }
+}

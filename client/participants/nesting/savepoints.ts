@@ -1,0 +1,445 @@
+/**
+ * Runs the transactions that an application or its ORM starts inside a branch. Each becomes a savepoint, and either behaves as it
+ * would on a pool, or makes the branch fail.
+ *
+ * A savepoint undoes all that followed it, whoever sent it. So the joined connection acts as a pool, and every statement arrives with
+ * its borrower. The transaction object of an ORM is one borrower, whose nested transactions are the ORM's own: see orms/nesting.ts.
+ */
+import assert from 'node:assert';
+import { FreshReads, hasSnapshot, type SnapshotHost } from './fresh-reads.ts';
+import { IndirectUse, shapeOf } from './indirect-use.ts';
+import type { OrmNested } from '../lender.ts';
+import { enclosingLevels, OrmNesting, runInLevel, untrack, type Level, type LocalSettings } from '../orms/nesting.ts';
+import { SessionLocks, type LockHost } from './session-locks.ts';
+import { SpareReads, writesMax, type OpenWork, type SpareHost } from './spare-reads.ts';
+import type { Guard } from '../sql-driver.ts';
+import { conflicts, harmless, isSavepointCommand, isUnaffected, isWriting } from './statement-traits.ts';
+import { traitsOf, withoutAssumedTables, type Traits } from './statement-traits.ts';
+import { StatementTurns, type Access } from './statement-turns.ts';
+
+const levels = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'];
+const modes = `(?: read (?:write|only),?)?(?: isolation level (${levels.join('|')}))?(?:,? read (?:write|only))?`;
+const commandPattern = new RegExp(
+  `^(begin|start|set(?= transaction)|commit|end|rollback|abort)(?: work| transaction)?${modes}$`,
+);
+/** PostgreSQL's error for every statement after a failed one. */
+export const transactionFailed = '25P02';
+
+export interface Statement<Result> {
+  readonly text: string;
+  readonly values?: unknown;
+  /** In lower case with single spaces, or empty if it is no transaction command. */
+  readonly command: string;
+  /** It comes from the transaction object of an ORM, which does not expect a pool. */
+  readonly isOfOrm: boolean;
+  send(text: string): Promise<Result>;
+}
+
+/** The savepoint of one nested transaction, with all else that must end with it. */
+export interface Scope {
+  /** It has changed settings, which would apply to the statements of others. */
+  readonly hasSettings?: boolean;
+  /** It sees each statement first. */
+  prepareFor?(statement: Statement<unknown>): Promise<void>;
+  /** False if an earlier statement has aborted it. `isLast`: no later savepoint is in use. `isAlone`: no other is. */
+  commit(isLast: boolean, isAlone: boolean): Promise<boolean>;
+  rollBack(): Promise<unknown>;
+}
+
+export interface SavepointHost<Result> extends SnapshotHost, LockHost, SpareHost {
+  /** The participant has the option `isolation`. */
+  readonly hasOwnIsolation: boolean;
+  /** SET TRANSACTION applies to the running transaction, and not to the next one. */
+  readonly setsRunningTransaction: boolean;
+  /** The application may still lock a table before the snapshot, so no query of the client's own may run. */
+  readonly awaitsSnapshot?: boolean;
+  /** Of the branch. */
+  isolation(): Promise<string>;
+  /** Changes the level of the branch, unless it has done work. */
+  trySetIsolation(level: string): Promise<void>;
+  /** For a nested transaction of an ORM, if the server has local settings. */
+  localSettings?(): LocalSettings;
+  open(savepoint: string, isReadOnly: boolean): Promise<Scope>;
+  /** What the driver returns for this command. */
+  resultOf(command: string): Result;
+  /** It sees each statement first, and may refuse it. Resolves to the text to send. */
+  before(statement: Statement<unknown>, isNested: boolean): Promise<string>;
+  onError?(text: string, error: unknown): void;
+  /** The start of a nested statement that must run before any query of the client's own, if there is one. */
+  leadOf?(text: string): Statement<Result> | undefined;
+}
+
+interface Modes {
+  level?: string | undefined;
+  isReadOnly?: boolean | undefined;
+}
+
+export interface Borrower {
+  /** The transactions that its lender had open when it was borrowed. They include its statements. */
+  readonly within: readonly Nested[];
+  /** Its open transactions, the outermost first. */
+  readonly open: Nested[];
+  /** From a SET TRANSACTION outside a nested transaction. */
+  modes: Modes;
+  /** Its COMMIT has failed and rolled back. Some ORMs send ROLLBACK then. */
+  hasFailedCommit?: boolean;
+}
+
+interface Nested extends Modes, OpenWork {
+  /** From its first statement on. */
+  scope?: Scope;
+  isOpen: boolean;
+  /** A rollback would undo the work of others. */
+  isMixed: boolean;
+  /** The branch's snapshot is older than this transaction. */
+  hasOldSnapshot?: boolean;
+  /** Writes before it are guarded by a session lock. */
+  followsGuardedWrite?: boolean;
+  /** From the first statement that has overtaken it: the writes of those that its own snapshot would not show. */
+  hidden?: Traits[];
+}
+
+/** A statement with what is known about its origin. */
+interface Call<Result> {
+  readonly borrower: Borrower;
+  readonly statement: Statement<Result>;
+  readonly enclosing: ReadonlySet<Level>;
+  readonly traits: () => Traits;
+  /** The number of statements that had been sent when a spare connection gave the same result. */
+  agreedAt?: number;
+  /** It did not. Comparing again would delay the nested transaction at each of its pauses. */
+  hasDiffered?: boolean;
+}
+
+function callOf<Result>(borrower: Borrower, statement: Statement<Result>, enclosing: ReadonlySet<Level>): Call<Result> {
+  const { text, isOfOrm } = statement;
+  let known: Traits | undefined;
+  const traits = (): Traits => (known ??= isOfOrm && isSavepointCommand(text) ? harmless : traitsOf(text));
+  return { borrower, statement, enclosing, traits };
+}
+
+/** The rollback that must follow ends the settings too. */
+function unlessAborted(error: unknown): void {
+  if ((error as { code?: unknown }).code !== transactionFailed) throw error;
+}
+
+const overlapProblem =
+  'a statement overlaps with a nested transaction that stays open, and one connection cannot isolate them.';
+const overlapAdvice =
+  'Run them one after another, and inside a transaction use only the object that its callback receives.';
+
+export class Savepoints<Result> {
+  /** The joined connection itself. */
+  readonly root: Borrower = { within: [], open: [], modes: {} };
+  readonly #host: SavepointHost<Result>;
+  readonly #guard: Guard;
+  readonly #turns: StatementTurns<object>;
+  /** The open transactions that have a savepoint, in the order of those. */
+  readonly #started: Nested[] = [];
+  #openCount = 0;
+  #savepoints = 0;
+  #sent = 0;
+  readonly #spare: SpareReads;
+  #level: string | undefined;
+  readonly #indirect: IndirectUse;
+  readonly #reads: FreshReads;
+  readonly #locks: SessionLocks;
+  readonly #orms = new OrmNesting();
+
+  constructor(host: SavepointHost<Result>, guard: Guard) {
+    this.#host = host;
+    this.#guard = guard;
+    this.#indirect = new IndirectUse(guard, (names) => host.definitions(names, 'overlap'));
+    this.#spare = new SpareReads(host, guard, this.#indirect);
+    this.#reads = new FreshReads(host, guard);
+    this.#locks = new SessionLocks(host, guard);
+    this.#turns = new StatementTurns(guard, () => guard.refuse(overlapProblem, overlapAdvice));
+    guard.checkEnd = () => {
+      if (this.#openCount > 0 || this.#orms.hasRunningCallback)
+        throw guard.refuse(
+          'a nested transaction was still open at the end.',
+          'Await it, or end it with COMMIT or ROLLBACK.',
+        );
+    };
+  }
+
+  borrow(lender: Borrower): Borrower {
+    return { within: [...lender.within, ...lender.open], open: [], modes: {} };
+  }
+
+  /** Whether a request to cancel the connection's statement would hit one of this borrower. */
+  mayCancel(borrower: Borrower): boolean {
+    if (this.#turns.current === borrower || !this.#turns.isWaiting(borrower)) return this.#turns.current === borrower;
+    throw this.#guard.refuse('a statement timed out while it waited for a nested transaction.', overlapAdvice);
+  }
+
+  run(borrower: Borrower, statement: Statement<Result>): Promise<Result> {
+    const [, verb, level] = commandPattern.exec(statement.command.replaceAll(/ ?, ?/g, ', ')) ?? [];
+    const isConcurrent = this.#turns.current === borrower || this.#turns.isWaiting(borrower);
+    const call = callOf(borrower, statement, enclosingLevels());
+    const access = (): Access => (verb === undefined ? this.#accessOfCall(call) : 'free');
+    const inspect = async (): Promise<unknown> => access() === 'conflicting' && this.#inspect(call);
+    return this.#turns.run(borrower, { access, inspect, isOfTransaction: borrower.open.length > 0 }, async () => {
+      // The branch may have ended while the statement waited.
+      this.#guard.check();
+      if (verb === undefined) return this.#send(call);
+      if (!['begin', 'start', 'set'].includes(verb))
+        return this.#end(borrower, verb === 'commit' || verb === 'end', statement);
+      const isForBranch = verb === 'set' && this.#host.setsRunningTransaction;
+      if (level !== undefined) await this.#requireLevel(level, isForBranch);
+      const wanted = { ...(level && { level }), ...(statement.command.includes('read only') && { isReadOnly: true }) };
+      if (verb === 'set') Object.assign(borrower.open.at(-1) ?? borrower.modes, wanted);
+      else this.#begin(borrower, wanted, isConcurrent);
+      return this.#host.resultOf(verb);
+    });
+  }
+
+  /** Gives the branch the isolation level of an ORM if that is still possible. Resolves to the borrower for the ORM's statements. */
+  async borrowAt(lender: Borrower, isolation: string | null | undefined): Promise<Borrower> {
+    if (!isolation) return lender;
+    const level = isolation.toLowerCase();
+    if (!levels.includes(level))
+      throw this.#guard.refuse(`the isolation level ${level} is unknown.`, `Use one of ${levels.join(', ')}.`);
+    return this.#inTurn(lender, async () => {
+      await this.#requireLevel(level, true);
+      return level === this.#level ? lender : { ...this.borrow(lender), modes: { level } };
+    });
+  }
+
+  async nest<T>(borrower: Borrower, work: (nested: OrmNested) => Promise<T>, parent?: OrmNested): Promise<T> {
+    const enclosing = enclosingLevels(parent as Level | undefined);
+    const open = async (): Promise<Level> =>
+      this.#orms.open(enclosing, this.#host.localSettings?.(), this.#othersOf(borrower).length > 0);
+    // It waits in a queue of its own, so that the borrower's statements can pass it.
+    const level = await this.#inTurn({}, open, () => this.#accessOfStart(borrower, enclosing, () => harmless));
+    const nested = Object.assign(level, {
+      commit: async () =>
+        level.settings && this.#inTurn(borrower, async () => level.settings?.end().catch(unlessAborted)),
+      detach: () => ((level.hasCallback = false), untrack(level)),
+    });
+    try {
+      return await runInLevel(level, () => work(nested));
+    } finally {
+      nested.detach();
+      this.#orms.close(level);
+      this.#turns.next();
+    }
+  }
+
+  #inTurn<T>(queue: object, work: () => Promise<T>, access = (): Access => 'free'): Promise<T> {
+    return this.#guard.run(() =>
+      this.#turns.run(queue, { access, isOfTransaction: true }, () => (this.#guard.check(), work())),
+    );
+  }
+
+  #accessOfCall({ borrower, enclosing, traits, agreedAt }: Call<Result>): Access {
+    if (agreedAt === this.#sent) return 'independent';
+    const starts = borrower.open.some(({ scope }) => scope === undefined);
+    return starts ? this.#accessOfStart(borrower, enclosing, traits) : this.#accessOf(borrower, traits);
+  }
+
+  #accessOfStart(borrower: Borrower, enclosing: ReadonlySet<Level>, traits: () => Traits): Access {
+    const [ofPool, ofOrms] = [this.#accessOf(borrower, traits), this.#orms.accessOf(enclosing)];
+    return ofOrms === 'free' || ofPool === 'conflicting' ? ofPool : ofOrms;
+  }
+
+  #othersOf(borrower: Borrower): Nested[] {
+    return this.#started.filter((nested) => !borrower.open.includes(nested) && !borrower.within.includes(nested));
+  }
+
+  #accessOf(borrower: Borrower, traits: () => Traits): Access {
+    const accesses = this.#othersOf(borrower).map((nested) => {
+      const access = this.#accessBeside(nested, traits());
+      // A loop must not wait in each round.
+      return access === 'overtaking' && nested.hidden !== undefined ? 'independent' : access;
+    });
+    return (['conflicting', 'overtaking', 'independent'] as const).find((each) => accesses.includes(each)) ?? 'free';
+  }
+
+  #accessBeside({ scope, isReadOnly, statements, level = this.#level }: Nested, traits: Traits): Access {
+    if (scope?.hasSettings === true || isReadOnly === true) return 'conflicting';
+    const holdsForAll = (
+      test: (own: Traits, other: Traits) => boolean,
+      as = (each: Traits): Traits => each,
+    ): boolean => {
+      const done = this.#indirect.known(traits === harmless ? [] : [...statements.values()].map(as));
+      const wanted = this.#indirect.known([as(traits)]);
+      return wanted !== undefined && done?.every((own) => wanted.every((other) => test(own, other))) === true;
+    };
+    const isIndependent = (own: Traits, other: Traits): boolean => !conflicts(own, other, hasSnapshot(level));
+    if (holdsForAll(isIndependent)) return 'independent';
+    // The server finds no serialization anomaly within one connection.
+    const mayOvertake = holdsForAll(level === 'serializable' ? isIndependent : isUnaffected, withoutAssumedTables);
+    return mayOvertake ? 'overtaking' : 'conflicting';
+  }
+
+  /** Whether the statement conflicts with any of the earlier ones, also through views, functions and triggers. */
+  async #conflicts(earlier: readonly Traits[], traits: Traits): Promise<boolean> {
+    const done = await this.#indirect.load(earlier.map(withoutAssumedTables));
+    const wanted = await this.#indirect.load([withoutAssumedTables(traits)]);
+    return done.some((own) => wanted.some((other) => conflicts(own, other, true)));
+  }
+
+  /** A transaction that others have overtaken may go on only if their work cannot change its result. */
+  async #checkOrder({ statement, enclosing, traits }: Call<Result>, own: readonly Nested[]): Promise<void> {
+    if (isSavepointCommand(statement.text)) return;
+    const conflictsWith = (texts: readonly string[]): Promise<boolean> =>
+      this.#conflicts(texts.map(traitsOf), traits());
+    const hidden = own.flatMap((nested) => nested.hidden ?? []);
+    const keepsOrder = await this.#orms.keepsOrder(enclosing, statement.text, own.length > 0, conflictsWith);
+    if (!keepsOrder || (hidden.length > 0 && (await this.#conflicts(hidden, traits()))))
+      throw this.#guard.refuse(overlapProblem, overlapAdvice);
+  }
+
+  #noteBeside(nested: Nested, traits: Traits): void {
+    const effects = this.#indirect.known([traits]);
+    const isReading = effects?.every(({ kind, tables }) => kind === 'read' || tables?.length === 0) === true;
+    nested.isMixed ||= !isReading;
+    if (this.#accessBeside(nested, traits) !== 'overtaking') return;
+    nested.hidden ??= [];
+    if (!isReading && hasSnapshot(nested.level ?? this.#level)) nested.hidden.push(traits);
+  }
+
+  /** After a failure the statement counts as conflicting. */
+  async #inspect(call: Call<Result>): Promise<void> {
+    if (this.#host.awaitsSnapshot === true) return;
+    try {
+      const { borrower, statement, traits } = call;
+      await this.#indirect.load([traits(), ...this.#started.flatMap(({ statements }) => [...statements.values()])]);
+      const isAlone = [...borrower.within, ...borrower.open].every(({ isOpen }) => !isOpen);
+      if (!isAlone || this.#started.some(({ scope }) => scope?.hasSettings === true)) return;
+      if (call.hasDiffered === true || this.#accessOfCall(call) !== 'conflicting') return;
+      call.hasDiffered = !(await this.#spare.agree(statement, traits(), this.#started));
+      if (!call.hasDiffered) call.agreedAt = this.#sent;
+    } catch (error) {
+      // In PostgreSQL, the failure has aborted the savepoints, unless they were aborted already.
+      if ((error as { code?: unknown }).code === transactionFailed) return;
+      for (const nested of this.#started) nested.isMixed = true;
+    }
+  }
+
+  /** The option `isolation` is a minimum, on which other code of the transaction may rely. */
+  async #requireLevel(level: string, isForBranch: boolean): Promise<void> {
+    const rise = levels.indexOf(level) - levels.indexOf(await this.#host.isolation());
+    const isOutermost = this.#openCount === 0 && this.#orms.innermost === undefined;
+    if (isForBranch && isOutermost && (rise > 0 || (rise < 0 && !this.#host.hasOwnIsolation)))
+      await this.#host.trySetIsolation(level);
+    this.#level = await this.#host.isolation();
+    if (levels.indexOf(level) <= levels.indexOf(this.#level)) return;
+    const problem = `the isolation level is ${this.#level}, and cannot be raised in a nested transaction or after a query.`;
+    throw this.#guard.refuse(problem, `Create the participant with isolation: '${level}'.`);
+  }
+
+  /** `isConcurrent`: a statement of the same borrower was running, so this transaction is beside its others and not inside them. */
+  #begin(borrower: Borrower, wanted: Modes, isConcurrent: boolean): void {
+    borrower.open.push({
+      ...borrower.modes,
+      ...wanted,
+      statements: new Map(),
+      writes: [],
+      isOpen: true,
+      isMixed: false,
+    });
+    if (isConcurrent && borrower.open.length > 1) for (const nested of borrower.open) nested.isMixed = true;
+    borrower.modes = {};
+    borrower.hasFailedCommit = false;
+    this.#openCount++;
+  }
+
+  async #send(call: Call<Result>): Promise<Result> {
+    const { borrower, statement, enclosing, traits } = call;
+    const own = [...borrower.within.filter(({ isOpen }) => isOpen), ...borrower.open];
+    const [innermost, others] = [own.at(-1), this.#othersOf(borrower)];
+    const isNested = innermost !== undefined || this.#orms.innermost !== undefined;
+    borrower.hasFailedCommit = false;
+    this.#sent++;
+    if (this.#orms.note(enclosing) && /^\s*rollback\b/i.test(statement.text)) throw this.#refuseRollback();
+    for (const other of others) this.#noteBeside(other, traits());
+    try {
+      let text = await this.#host.before(statement, innermost !== undefined);
+      const lead = isNested ? this.#host.leadOf?.(text) : undefined;
+      if (lead !== undefined) await this.#send(callOf(borrower, lead, enclosing));
+      await this.#checkOrder(call, own);
+      for (const nested of own) await this.#enter(nested, call);
+      const wanted = innermost ?? borrower.modes;
+      if (wanted.isReadOnly === true && isWriting(traits()))
+        throw this.#guard.refuse('a read-only transaction tried to write.', 'Remove the write, or the option.');
+      const [outermost] = own;
+      const { level } = outermost ?? borrower.modes;
+      const isStale =
+        level === undefined || hasSnapshot(level) ? outermost?.hasOldSnapshot : this.#reads.isOld(this.#level);
+      const onCurrent = (): void => void (outermost && (outermost.hasOldSnapshot = false));
+      const isUnchanged = (): Promise<boolean> => this.#spare.agree(statement, traits());
+      if (isStale === true)
+        text = await this.#reads.withoutSnapshot({ text, values: statement.values }, traits(), onCurrent, isUnchanged);
+      await innermost?.scope?.prepareFor?.(statement);
+      await this.#orms.innermost?.settings?.prepareFor(statement);
+      this.#reads.note(text);
+      this.#spare.note(statement.text, outermost);
+      const send = (): Promise<Result> => statement.send(text);
+      // On a pool too, a transaction that releases a lock has not committed its own writes.
+      const place = { isNested, mayRelease: outermost?.followsGuardedWrite === false };
+      return await (statement.isOfOrm ? send() : this.#locks.around(statement, traits, place, send));
+    } catch (error) {
+      this.#host.onError?.(statement.text, error);
+      // In PostgreSQL, it has aborted their savepoints too.
+      for (const other of others) other.isMixed = true;
+      throw error;
+    }
+  }
+
+  async #enter(nested: Nested, call: Call<Result>): Promise<void> {
+    const [{ text, values }, traits] = [call.statement, call.traits()];
+    if (nested.scope === undefined) {
+      this.#orms.overtake(call.enclosing);
+      this.#level = await this.#host.isolation();
+      nested.hasOldSnapshot = this.#reads.isOld(this.#level);
+      nested.followsGuardedWrite = this.#locks.isGuarding;
+      nested.scope = await this.#host.open(`dtp_nested_${++this.#savepoints}`, nested.isReadOnly === true);
+      this.#started.push(nested);
+    }
+    if (nested.isMixed && /\brollback\b/.test(traits.words)) throw this.#refuseRollback();
+    nested.statements.set(shapeOf(traits), traits);
+    // A loop may fill one array again for each statement.
+    if (traits.kind === 'write' && !isSavepointCommand(text) && nested.writes.length < writesMax)
+      nested.writes.push({ text, values: Array.isArray(values) ? values.slice() : values });
+  }
+
+  async #end(borrower: Borrower, commits: boolean, statement: Statement<Result>): Promise<Result> {
+    const nested = borrower.open.pop();
+    if (borrower.hasFailedCommit === true && !commits) {
+      borrower.hasFailedCommit = false;
+      if (nested !== undefined) borrower.open.push(nested);
+      return this.#host.resultOf('rollback');
+    }
+    // The driver refuses it.
+    if (nested === undefined) return statement.send(statement.text);
+    assert(nested.isOpen && this.#openCount > 0, 'a nested transaction ends twice');
+    nested.isOpen = false;
+    this.#openCount--;
+    const { scope } = nested;
+    const isLast = scope === undefined || this.#started.at(-1) === nested;
+    if (scope !== undefined) this.#started.splice(this.#started.indexOf(nested), 1);
+    const rollBack = async (): Promise<void> => {
+      if (nested.isMixed || !isLast) throw this.#refuseRollback();
+      await scope?.rollBack();
+    };
+    try {
+      if (commits && (await scope?.commit(isLast, this.#started.length === 0)) !== false)
+        return this.#host.resultOf('commit');
+    } catch (error) {
+      borrower.hasFailedCommit = true;
+      await rollBack();
+      throw error;
+    }
+    await rollBack();
+    return this.#host.resultOf('rollback');
+  }
+
+  #refuseRollback(): Error {
+    return this.#guard.refuse(
+      'a nested transaction that overlaps with other statements rolled back, which would undo their work.',
+      overlapAdvice,
+    );
+  }
+}

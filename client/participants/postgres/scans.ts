@@ -1,0 +1,92 @@
+/** Asks PostgreSQL's planner which rows a statement can use. The answer may include too many rows, but never too few. */
+import type pg from 'pg';
+import { statementsOf } from './statements.ts';
+import type { Query } from '../nesting/spare-reads.ts';
+
+/** The rows of `table` that meet `condition`, in which the table is called `alias`. All three are SQL. */
+export interface Scan {
+  readonly table: string;
+  readonly alias: string;
+  readonly condition: string;
+}
+
+export type Plan = Readonly<Record<string, string | undefined>> & { readonly Plans?: readonly Plan[] };
+
+const quoted = /'[^']*'|"[^"]*"/g;
+const name = String.raw`(?:[a-z_]\w*|"[^"]*")`;
+const constant = String.raw`'[^']*'|::(?:${name}\.)?${name}(?: (?:varying|precision|with(?:out)? time zone))?`;
+const operand = new RegExp(
+  String.raw`${constant}|(${name})\.${name}(?![\w(])|\b(?:AND|OR|NOT|IS|NULL|ANY|ALL|true|false|lower|upper)\b`,
+  'g',
+);
+const textBound = / (?:>=|<) '.*'::(?:text|bpchar|name)\)$/s;
+/** Depending on `extra_float_digits`, the plan shows it rounded. */
+const float = /'::(?:real|double precision)/;
+const quote = (identifier = ''): string => `"${identifier.replaceAll('"', '""')}"`;
+
+export const sourceOf = ({ table, alias, condition }: Scan): string => `ONLY ${table} AS ${alias} WHERE ${condition}`;
+
+/** Arrays of text, whatever parsers the application has configured. */
+export async function textRows(client: pg.PoolClient, text: string, values?: unknown): Promise<string[][]> {
+  const query = { text, values, rowMode: 'array', types: { getTypeParser: () => String } };
+  return (await client.query<string[]>(query as pg.QueryConfig)).rows;
+}
+
+/** The nodes of the plan that can run. Undefined if the text has none. It rejects only if the statement would too. */
+export async function planOf(client: pg.PoolClient, { text, values }: Query): Promise<Plan[] | undefined> {
+  const [first = '', ...others] = statementsOf(text);
+  // EXPLAIN would execute the other statements.
+  if (others.length > 0 || !/^(?:\(|select|with|table|insert|update|delete|merge) /.test(first)) return undefined;
+  const rows = await textRows(client, `EXPLAIN (VERBOSE, FORMAT JSON) ${text}`, values);
+  const nodes = (JSON.parse(rows.join()) as { Plan?: Plan }[])
+    .map((each) => each.Plan)
+    .filter((each) => each !== undefined);
+  for (const node of nodes) {
+    const runs = (child: Plan): boolean =>
+      node['One-Time Filter'] !== 'false' || child['Parent Relationship'] !== 'Outer';
+    nodes.push(...(node.Plans ?? []).filter(runs));
+  }
+  return nodes;
+}
+
+/**
+ * Throws if the plan uses rows that have no versions on this server. A plan omits collations, so its conditions on text count only
+ * where they use the column's. `hasCollate`: the statement or one of its views names another.
+ */
+export function scansIn(nodes: readonly Plan[], hasCollate: boolean): Scan[] {
+  return nodes.flatMap((node) => {
+    const { Schema: schema, Alias: alias, 'Relation Name': table, 'Node Type': type } = node;
+    if (type === 'Foreign Scan' || type === 'Custom Scan') throw new Error(`cannot check a ${type}`);
+    if (table === undefined || type === 'ModifyTable') return [];
+    // From a LIKE in the filter, the planner derives bounds in the collation of the index.
+    const bounds = termsOf(node['Index Cond']).filter((term) => node['Filter'] === undefined || !textBound.test(term));
+    const all = [...bounds, ...termsOf(node['Recheck Cond']), ...termsOf(node['Filter'])];
+    const terms = all.filter((term) => !(hasCollate && term.includes('::')) && !float.test(term));
+    const condition = ['true', ...terms.filter((term) => dependsOnlyOn(alias, term))].join(' AND ');
+    return { table: `${quote(schema)}.${quote(table)}`, alias: quote(alias), condition };
+  });
+}
+
+/** Splits a condition at its outermost AND. The server puts every operation in parentheses. */
+function termsOf(condition: string | undefined): string[] {
+  if (condition === undefined) return [];
+  const code = condition.replaceAll(quoted, (text) => '_'.repeat(text.length));
+  const terms: string[] = [];
+  let [depth, start] = [0, 1];
+  for (const { 0: token, index } of code.matchAll(/[()]| AND /g)) {
+    if (token !== ' AND ') depth += token === '(' ? 1 : -1;
+    else if (depth === 1) {
+      terms.push(condition.slice(start, index));
+      start = index + token.length;
+    }
+  }
+  return terms.length > 0 && code.startsWith('(') ? [...terms, condition.slice(start, -1)] : [condition];
+}
+
+/** A term with another table, a subquery or a function could select other rows in another query. */
+function dependsOnlyOn(alias: string | undefined, term: string): boolean {
+  const rest = term.replaceAll(operand, (text, table?: string) =>
+    table === undefined || table === alias || table === quote(alias) ? '' : text,
+  );
+  return !/[a-z_$"]/i.test(rest);
+}

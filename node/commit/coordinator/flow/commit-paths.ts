@@ -1,0 +1,79 @@
+/**
+ * Chooses how a transaction is decided, from the replicas' recent vote times. All paths are safe, so this affects only speed.
+ *
+ * Waiting for all votes costs the fewest flushes. Another path is taken only if it usually ends before even the quickest
+ * recent vote of the last replica. Noise widens the gap between those two measures, so one site stays on the fast path.
+ */
+import { knobs } from '../../../../client/wire/knobs.ts';
+import type { Outbox } from '../../../membership/outbox.ts';
+import { majorityMs, type PeerRecords } from '../../../membership/peer-records.ts';
+import { allVotes, mayEndorse, type CommitPath, type Coordination } from '../coordination.ts';
+
+const majorityOfVotes: CommitPath = { waitsForAll: false, partner: null };
+
+export class CommitPaths {
+  readonly #outbox: Pick<Outbox, 'isUp' | 'distances'>;
+  readonly #alwaysEndorses: boolean;
+  readonly #records: PeerRecords;
+  /** Replicas that ignored an endorsement in their current session, as releases up to 0.3.0 do. */
+  readonly #unsuitable = new Set<string>();
+
+  constructor(outbox: Pick<Outbox, 'isUp' | 'distances'>, records: PeerRecords, alwaysEndorses = false) {
+    this.#alwaysEndorses = alwaysEndorses;
+    this.#outbox = outbox;
+    this.#records = records;
+  }
+
+  choose(coordination: Coordination): CommitPath {
+    if (this.#alwaysEndorses) return { waitsForAll: false, partner: this.#partnerFor(coordination) ?? null };
+    const { id, members, groups, spared, startedAtMs: nowMs } = coordination;
+    let lastMs = spared.length > 0 ? Number.POSITIVE_INFINITY : 0;
+    let firstMs = Number.POSITIVE_INFINITY;
+    for (const member of members) {
+      lastMs = Math.max(lastMs, this.#expectedMs(member, this.#records.of(member).votes.leastMs(nowMs)));
+      if (member !== id.node && !spared.includes(member)) firstMs = Math.min(firstMs, this.#usualMs(member, nowMs));
+    }
+    const limitMs = Math.min(lastMs - knobs.votes.gainMs, lastMs * (1 - knobs.votes.gainShare));
+    // Every path needs the vote of another node.
+    if (firstMs >= limitMs) return allVotes;
+    const msOf = (member: string): number => (spared.includes(member) ? Infinity : this.#usualMs(member, nowMs));
+    const majoritiesMs = groups.map((group) => majorityMs(group, msOf));
+    const twoRoundsMs = Math.max(...majoritiesMs) + (majoritiesMs[0] as number);
+    const partner = this.#partnerFor(coordination);
+    if (partner !== undefined) {
+      const endorsedMs = 2 * this.#usualMs(id.node, nowMs) + this.#usualMs(partner, nowMs);
+      if (endorsedMs < limitMs && endorsedMs <= twoRoundsMs) return { waitsForAll: false, partner };
+    }
+    return twoRoundsMs < limitMs ? majorityOfVotes : allVotes;
+  }
+
+  ignoredEndorsement(replica: string): void {
+    this.#unsuitable.add(replica);
+  }
+
+  /** It may return with another version. */
+  peerDown(peer: string): void {
+    this.#unsuitable.delete(peer);
+  }
+
+  #partnerFor(coordination: Coordination): string | undefined {
+    if (!mayEndorse(coordination)) return undefined;
+    const { id, members, spared, startedAtMs } = coordination;
+    return members
+      .filter((member) => member !== id.node && !spared.includes(member) && !this.#unsuitable.has(member))
+      .sort((a, b) => this.#usualMs(a, startedAtMs) - this.#usualMs(b, startedAtMs))[0];
+  }
+
+  #usualMs(replica: string, nowMs: number): number {
+    return this.#expectedMs(replica, this.#records.of(replica).votes.usualMs(nowMs));
+  }
+
+  /** Heartbeats show a slow link before a vote does. On a slow disk, a vote may have to wait for the flush before its own. */
+  #expectedMs(replica: string, measuredMs: number): number {
+    const { distances } = this.#outbox;
+    // The past votes of an avoided replica say nothing about its next stall.
+    if (!this.#outbox.isUp(replica) || distances?.isAvoided(replica) === true) return Number.POSITIVE_INFINITY;
+    if (distances === undefined) return measuredMs;
+    return Math.max(measuredMs, distances.msTo(replica)) + distances.extraFlushMs(replica);
+  }
+}
