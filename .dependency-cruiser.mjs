@@ -19,7 +19,7 @@ room('scripts', '^[.]ci/');
 room('client/wire', '^client/(wire|formats)/');
 // A process's exclusive resources (its data directory and address) and its exit codes.
 const claims =
-  '(directory-lock|file-lock|bun-lock|sync-directory|replace-file|port/probe-address|port/listen-address|exit-codes|memory-limit)[.]ts$';
+  '((directory|file|bun)-lock|sync-directory|replace-file|port/probe-address|port/listen-address|exit-codes|memory-(limit|share))[.]ts$';
 room('claims', `^node/runtime/${claims}`);
 // Nodes, clients and commands share one configuration reader.
 room('client/config', '^client/config/', 'client/wire', 'claims');
@@ -29,6 +29,7 @@ room(
   '^client/(?!(database|index|deprecated|proof)[.]ts$)((ranges|connection|transaction|keys)/)?[^/]+$',
   'client/wire',
   'client/config',
+  'space-records',
 );
 room('router-of', '^client/router-of[.]ts$', 'client');
 room('partial-work', '^client/partial-work[.]ts$', 'client/wire');

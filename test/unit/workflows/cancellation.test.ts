@@ -168,7 +168,7 @@ it.each([undefined, 'once'])('says that a run has completed despite its cancella
     await cancel();
     expect(await result()).toEqual({ ...completed('caught'), cancelled: true });
     expect(await reaches('completed')).toMatchObject({ cancelled: true });
-    expect(warn.mock.calls.map(([text]) => text)).toEqual(cancellation ? [] : [expect.stringContaining("'lasting'")]);
+    expect(warn.mock.calls.map(([text]) => text.includes("'lasting'"))).toEqual(cancellation ? [] : [true]);
   }),
 );
 
