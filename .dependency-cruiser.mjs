@@ -26,10 +26,11 @@ room('client/config', '^client/config/', 'client/wire', 'claims');
 // In order: code shared by all calls, the administrative calls, and the `Database` class that exposes them.
 room(
   'client',
-  '^client/(?!(database|index|deprecated|proof)[.]ts$)((ranges|connection|transaction|keys)/)?[^/]+$',
+  '^client/(?!(database|index|deprecated|proof)[.]ts$)((ranges|connection|transaction|keys)/)?[^/]+$' +
+    // Lookups in a tenant ask a node for the record of their space.
+    '|^client/(admin/(node-call|retry-request)|schemas/records)[.]ts$',
   'client/wire',
   'client/config',
-  'space-records',
 );
 room('router-of', '^client/router-of[.]ts$', 'client');
 room('partial-work', '^client/partial-work[.]ts$', 'client/wire');
