@@ -19,7 +19,7 @@ room('scripts', '^[.]ci/');
 room('client/wire', '^client/(wire|formats)/');
 // A process's exclusive resources (its data directory and address) and its exit codes.
 const claims =
-  '((directory|file|bun)-lock|sync-directory|replace-file|port/probe-address|port/listen-address|exit-codes|memory-(limit|share))[.]ts$';
+  '(directory-lock|file-lock|bun-lock|sync-directory|replace-file|port/probe-address|port/listen-address|exit-codes|memory-limit)[.]ts$';
 room('claims', `^node/runtime/${claims}`);
 // Nodes, clients and commands share one configuration reader.
 room('client/config', '^client/config/', 'client/wire', 'claims');
@@ -123,7 +123,8 @@ room(
   'store/journal',
 );
 // The configuration has key prefixes, which the client encodes.
-room('config', '^node/config[.]ts$', ...ground, 'client', 'client/config', 'claims', 'store');
+room('memory-share', '^node/runtime/memory-share[.]ts$');
+room('config', '^node/config[.]ts$', ...ground, 'client', 'client/config', 'claims', 'store', 'memory-share');
 const storage = [...ground, 'runtime', 'counters', 'store/ground', 'store/journal', 'store', 'config'];
 room('http', '^node/http/', ...storage);
 room('admission', '^node/admission/', ...ground, 'runtime');
