@@ -88,8 +88,10 @@ describe('a bank', () => {
 describe('with all nodes up', () => {
   let cluster: TestCluster;
   beforeAll(async () => {
-    cluster = await makeCluster({ config });
+    // A client loses its place if the machine stalls for longer than a reservation lasts, or while it backs off from a starting node.
+    cluster = await makeCluster({ config: { timing: { ...config.timing, turnLeaseMs: 10_000 } } });
     await cluster.start();
+    await untilWhole(await client(cluster));
   });
 
   const increments: [how: string, increment: (db: Database, key: string) => Promise<void>][] = [
