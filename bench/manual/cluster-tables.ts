@@ -79,22 +79,24 @@ export const stores: Table<Report> = {
   headline: ([report]) => storesTable(report, false),
 };
 
-interface OrderEntryReport {
+interface ApplicationReport {
   readonly results: readonly { name: string; turns: Turn[]; failures: Record<string, number> }[];
 }
 
-const orderEntryTitles: Record<string, string> = {
+const targetTitles: Record<string, string> = {
   plain: 'Three nodes, plain',
   tuned: 'Three nodes, tuned',
+  versioned: 'Three nodes, versioned spaces',
+  '0.5.0': 'Three nodes of 0.5.0',
   serializable: 'PostgreSQL, serializable',
   committed: 'PostgreSQL, read committed',
 };
 
-function orderEntryTable({ results }: OrderEntryReport, isDetailed: boolean): string {
+function applicationTable(title: string, { results }: ApplicationReport, isDetailed: boolean): string {
   const baseline = results.find(({ name }) => name === 'serializable')!.turns;
   const rows = results.map(({ name, turns }) => {
     return [
-      orderEntryTitles[name]!,
+      targetTitles[name]!,
       spreadIn(turns, 'perSecond'),
       spreadIn(turns, 'p99Ms'),
       ratioCell(ratiosOf(turns, baseline, 'perSecond')),
@@ -102,12 +104,17 @@ function orderEntryTable({ results }: OrderEntryReport, isDetailed: boolean): st
     ];
   });
   return markdownTable(
-    ['order entry', 'calls/s', 'p99, ms', 'relative to serializable', ...(isDetailed ? ['server ms per call'] : [])],
+    [title, 'calls/s', 'p99, ms', 'relative to serializable', ...(isDetailed ? ['server ms per call'] : [])],
     rows,
   );
 }
 
-export const orderEntry: Table<OrderEntryReport> = {
+function applicationText(title: string, report: ApplicationReport): string {
+  const failed = failedCalls(report.results.map(({ name, failures: errors }) => [name, failedIn({ errors })]));
+  return `${applicationTable(title, report, true)}\n\n${failed}`;
+}
+
+export const orderEntry: Table<ApplicationReport> = {
   name: 'order-entry',
   sections: [
     {
@@ -118,9 +125,21 @@ export const orderEntry: Table<OrderEntryReport> = {
       seconds: 330,
     },
   ],
-  text: ([report]) =>
-    `${orderEntryTable(report, true)}\n\n${failedCalls(report.results.map(({ name, failures: errors }) => [name, failedIn({ errors })]))}`,
-  headline: ([report]) => orderEntryTable(report, false),
+  text: ([report]) => applicationText('order entry', report),
+  headline: ([report]) => applicationTable('order entry', report, false),
+};
+
+export const readMostly: Table<ApplicationReport> = {
+  name: 'read-mostly',
+  sections: [
+    {
+      name: 'read-mostly',
+      command: 'read-mostly --target versioned,0.5.0,serializable --rounds 4 --seconds 8 --steady-seconds 20',
+      trial: '--rounds 1 --seconds 1 --warm-up 0 --steady-seconds 1 --subscribers 200',
+      seconds: 260,
+    },
+  ],
+  text: ([report]) => applicationText('register', report),
 };
 
 export const growth: Table<{ results: GrowthFigures[] }> = {

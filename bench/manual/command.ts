@@ -7,7 +7,7 @@ import { whole, words } from '../options.ts';
 import { say, table as columns } from '../report/table.ts';
 import { presentCheckout } from '../runner/builds.ts';
 import { machine } from '../usage.ts';
-import { failures, growth, idle, orderEntry, stores } from './cluster-tables.ts';
+import { failures, growth, idle, orderEntry, readMostly, stores } from './cluster-tables.ts';
 import { embedded, encryption, joins, queues, workflows } from './feature-tables.ts';
 import { applications, networks, realTenants, scale } from './model-tables.ts';
 import { realOverload, simulatedOverload } from './overload-tables.ts';
@@ -26,6 +26,7 @@ interface Options {
 /** The most important come first, because `--minutes` leaves out the last. */
 export const tables: readonly Table[] = [
   orderEntry,
+  readMostly,
   stores,
   realOverload,
   growth,
