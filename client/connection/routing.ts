@@ -186,7 +186,7 @@ export class Router {
     return peer !== this.leaderFor(partition) && peer === this.coordinatorFor(partition, null);
   }
 
-  /** The node that has invited commits like one on these partitions (node/commit/coordinator/flow/single-coordinator.ts), unless it is far or slow. */
+  /** The node that has invited commits like one on these partitions (single-coordinator.ts), unless it is far or slow. */
   hubFor(partitions: readonly number[]): Peer | null {
     for (const peer of this.#connections.peers.values()) {
       if (peer.gathers === Gathered.nothing || !peer.takesWork || peer.isJustBack(this.nowMs())) continue;
