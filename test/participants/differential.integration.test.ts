@@ -47,7 +47,9 @@ describe.each(transactionUsers)('the transaction of %s', (name) => {
   });
 
   it('takes turns with the transactions of other ORMs', async () => {
-    const [orm, ...others] = await Promise.all([name, 'TypeORM', 'Drizzle'].map((each) => setUp(each, 'postgres')));
+    // Each call resets the same tables, so they must not overlap.
+    const orm = await setUp(name, 'postgres');
+    const others = [await setUp('TypeORM', 'postgres'), await setUp('Drizzle', 'postgres')];
     const wrapped = name === 'Prisma' ? [] : others;
     await orm.joined(async (on, sql) => {
       const handles = [[orm, on], ...(await Promise.all(wrapped.map(async (other) => [other, await other.on(sql)])))];
