@@ -16,6 +16,13 @@ const sizeOf = async (list): Promise<number> => (await list.toArray()).length;
 const change = (db, count: number, write): Promise<number> =>
   db.transaction((tx) => numbers(count).map((i) => write(tx, i)).length);
 
+/** The kernel keeps pages that are dirty, and pages that an open database has mapped. */
+function evict(directory: string): void {
+  const table = path.join(directory, 'n1/data/data.mdb');
+  execFileSync('sync', [table]);
+  execFileSync('dd', [`if=${table}`, 'iflag=nocache', 'count=0', 'status=none']);
+}
+
 /** Each reader, and what it must return. */
 const readers = {
   gets: [async (db) => (await Promise.all(numbers(500).map((i) => db.get(['row', i])))).filter(Boolean).length, 500],
@@ -45,12 +52,13 @@ describe.each([false, true])('a cold table (encrypted: %s)', (isEncrypted) => {
 
   beforeAll(async () => {
     const db = await open(directory, options);
+    // An open replays the last writes, which loads their pages. A large value must not be among them.
+    for (const i of numbers(4)) await Promise.all([db.set(['large', i], large), db.set([['files', 0], i], large)]);
     await db.setMany([
       ...numbers(rows).map((i) => [['row', i], text]),
       ...numbers(500).map((i) => [['counter', i], 0]),
       ...numbers(2_000).map((i) => [[['log', 0], i], text]),
     ]);
-    for (const i of numbers(4)) await Promise.all([db.set(['large', i], large), db.set([['files', 0], i], large)]);
     await db.close();
   });
 
@@ -61,7 +69,6 @@ describe.each([false, true])('a cold table (encrypted: %s)', (isEncrypted) => {
 
   it('loads the rows for a replay in other threads', async () => {
     const copy = path.join(top, 'crashed');
-    const table = 'n1/data/data.mdb';
     cpSync(directory, copy, { recursive: true });
     const crash = `const db = await (await import('dtp-cluster')).open(...${JSON.stringify([copy, options])});
       await db.transaction((tx) => { for (let i = 0; i < 1000; i++) tx.set([i % 2 ? 'row' : 'added', i], 0); });
@@ -71,8 +78,7 @@ describe.each([false, true])('a cold table (encrypted: %s)', (isEncrypted) => {
     expect(signal).toBe('SIGKILL');
     vi.spyOn(process, 'constrainedMemory').mockReturnValue(1_024 * 1_024);
     const faultsOfOpen = async (location: string, expected: unknown): Promise<number> => {
-      execFileSync('sync', [`${location}/${table}`]);
-      execFileSync('dd', [`if=${location}/${table}`, 'iflag=nocache', 'count=0', 'status=none']);
+      evict(location);
       const before = faults();
       const db = await open(location, options);
       const taken = faults() - before;
@@ -91,9 +97,11 @@ describe.each([false, true])('a cold table (encrypted: %s)', (isEncrypted) => {
     const [read, expected] = readers[name];
     // The table is then larger than memory, and is opened without read-ahead.
     vi.spyOn(process, 'constrainedMemory').mockReturnValue(1_024 * 1_024);
-    execFileSync('dd', [`if=${directory}/n1/data/data.mdb`, 'iflag=nocache', 'count=0', 'status=none']);
+    evict(directory);
     const db = await open(directory, options);
     while (seemsWarm && (await db.status())[0].table.isCold) await sleep(250);
+    // Any other process that has read the file meanwhile has loaded it again.
+    evict(directory);
     const blocksBefore = process.resourceUsage().fsRead;
     let [last, worstTurn] = [faults(), 0];
     const timer = setInterval(() => {
