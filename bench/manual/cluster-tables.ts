@@ -7,7 +7,7 @@ import type { Turn } from '../order-entry/contender.ts';
 import { number } from '../report/table.ts';
 import { ratiosOf, sumOf } from '../runner/rounds.ts';
 import type { FaultFigure, Timeline } from '../timeline/run.ts';
-import { figure, markdownTable, spread, spreadIn, type Table } from './section.ts';
+import { markdownTable, spread, spreadIn, type Table } from './section.ts';
 
 const workloadTitles: Record<string, string> = {
   transfer: 'Two-key transfer',
@@ -16,8 +16,8 @@ const workloadTitles: Record<string, string> = {
   'put-10k': 'Write of 10 KB',
 };
 
-function storesTable({ figures, measurements, targets }: Report, isDetailed: boolean): string {
-  const others = targets.filter(({ name }) => (isDetailed ? name !== 'dtp' : name === 'etcd'));
+function storesTable({ figures, measurements, targets }: Report): string {
+  const others = targets.filter(({ name }) => name !== 'dtp');
   const rows = figures
     .filter(({ target }) => target === 'dtp')
     .map(({ workload, callers }) => {
@@ -29,7 +29,7 @@ function storesTable({ figures, measurements, targets }: Report, isDetailed: boo
       return [
         workloadTitles[workload]!,
         String(callers),
-        ...(isDetailed ? [spreadIn(own, 'perSecond'), spreadIn(own, 'p99Ms')] : []),
+        spreadIn(own, 'perSecond'), spreadIn(own, 'p99Ms'),
         ...others.map(({ name }) => ratioCell(ratiosOf(own, turnsOf(name), 'perSecond'))),
       ];
     });
@@ -37,7 +37,7 @@ function storesTable({ figures, measurements, targets }: Report, isDetailed: boo
     [
       'workload',
       'callers',
-      ...(isDetailed ? ['calls/s', 'p99, ms'] : []),
+      'calls/s', 'p99, ms',
       ...others.map(({ title }) => `relative to ${title}`),
     ],
     rows,
@@ -74,9 +74,8 @@ export const stores: Table<Report> = {
       .filter(({ name }) => name !== 'dtp')
       .map(({ title, version }) => `${title} ${/\d+(\.\d+)+/.exec(version)?.[0] ?? version}`);
     const failed = failedCalls(report.figures.map((each) => [`${each.target}, ${each.workload}`, failedIn(each)]));
-    return `${storesTable(report, true)}\n\n${failed} The other stores were ${versions.join(', ')}.`;
+    return `${storesTable(report)}\n\n${failed} The other stores were ${versions.join(', ')}.`;
   },
-  headline: ([report]) => storesTable(report, false),
 };
 
 interface ApplicationReport {
@@ -92,7 +91,7 @@ const targetTitles: Record<string, string> = {
   committed: 'PostgreSQL, read committed',
 };
 
-function applicationTable(title: string, { results }: ApplicationReport, isDetailed: boolean): string {
+function applicationTable(title: string, { results }: ApplicationReport): string {
   const baseline = results.find(({ name }) => name === 'serializable')!.turns;
   const rows = results.map(({ name, turns }) => {
     return [
@@ -100,18 +99,18 @@ function applicationTable(title: string, { results }: ApplicationReport, isDetai
       spreadIn(turns, 'perSecond'),
       spreadIn(turns, 'p99Ms'),
       ratioCell(ratiosOf(turns, baseline, 'perSecond')),
-      ...(isDetailed ? [spread(turns.map(({ serverMs, calls }) => serverMs / calls))] : []),
+      spread(turns.map(({ serverMs, calls }) => serverMs / calls)),
     ];
   });
   return markdownTable(
-    [title, 'calls/s', 'p99, ms', 'relative to serializable', ...(isDetailed ? ['server ms per call'] : [])],
+    [title, 'calls/s', 'p99, ms', 'relative to serializable', 'server ms per call'],
     rows,
   );
 }
 
 function applicationText(title: string, report: ApplicationReport): string {
   const failed = failedCalls(report.results.map(({ name, failures: errors }) => [name, failedIn({ errors })]));
-  return `${applicationTable(title, report, true)}\n\n${failed}`;
+  return `${applicationTable(title, report)}\n\n${failed}`;
 }
 
 export const orderEntry: Table<ApplicationReport> = {
@@ -126,7 +125,6 @@ export const orderEntry: Table<ApplicationReport> = {
     },
   ],
   text: ([report]) => applicationText('order entry', report),
-  headline: ([report]) => applicationTable('order entry', report, false),
 };
 
 export const readMostly: Table<ApplicationReport> = {
@@ -192,12 +190,6 @@ export const failures: Table<{ timelines: Timeline[] }> = {
       ['event', 'longest call, ms', 'failed calls', 'from its return until it matches the others, ms'],
       rows,
     );
-  },
-  headline: ([{ timelines }]) => {
-    const longest = (kind: string): string =>
-      figure(Math.max(...eventsOf(timelines, kind).map(({ pauseMs }) => pauseMs)));
-    const failed = failedCalls(timelines[0]!.faults.map(({ member, fault, errors }) => [`${member} ${fault}`, errors]));
-    return `The longest call took ${longest('killed')} ms when a node was killed, and ${longest('frozen')} ms when one froze. ${failed}`;
   },
 };
 

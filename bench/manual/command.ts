@@ -11,7 +11,7 @@ import { failures, growth, idle, orderEntry, readMostly, stores } from './cluste
 import { embedded, encryption, joins, queues, workflows } from './feature-tables.ts';
 import { applications, networks, realTenants, scale } from './model-tables.ts';
 import { realOverload, simulatedOverload } from './overload-tables.ts';
-import { publish, render } from './pages.ts';
+import { publish, publishSummary, render } from './pages.ts';
 import { originOfCheckout, Results } from './results.ts';
 import type { Section, Table } from './section.ts';
 
@@ -72,7 +72,7 @@ async function update(options: Options): Promise<void> {
     }
     if (results.of([section]).length === 0) return 'no saved result';
     const rendered = render(section.table, results.of(section.table.sections));
-    if (options.trial) say(`\n${rendered.text}\n\n${rendered.headline ?? ''}`);
+    if (options.trial) say(`\n${rendered.text}`);
     else publish(presentCheckout, section.table.name, rendered);
     return 'done';
   };
@@ -85,6 +85,7 @@ async function update(options: Options): Promise<void> {
       process.exitCode = 1;
       return `FAILED: ${error.message}`;
     });
+    if (!options.trial) publishSummary(presentCheckout);
     summary.push([section.name, ((performance.now() - beganMs) / 1_000).toFixed(0), outcome]);
   }
   say(`\n${columns(summary)}\n\nThe results are in ${directory}.`);

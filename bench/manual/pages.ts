@@ -2,8 +2,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { distinct, type Result, type Table } from './section.ts';
+import { summaryOf } from './summary.ts';
 
-export type Rendered = Readonly<{ text: string; headline: string | undefined; plot: string | undefined }>;
+export type Rendered = Readonly<{ text: string; plot: string | undefined }>;
 
 function captionOf({ isSimulated }: Table, results: readonly Result[]): string {
   const originOf = ({ version, commit, report: { machine } }: Result): string =>
@@ -25,21 +26,28 @@ export function render(table: Table, results: readonly Result[]): Rendered {
   const warning = names === '' ? '' : `\n\nThese rates were not yet steady when their warm-up ended: ${names}.`;
   return {
     text: `${table.text(reports)}${warning}\n\n${captionOf(table, results)}`,
-    headline: table.headline && `${table.headline(reports)}${warning}`,
     plot: table.plot?.(reports),
   };
 }
 
-function replaceMarked(file: string, name: string, text: string): void {
+function splitAt(file: string, name: string): [before: string, marked: string, after: string] {
   const page = readFileSync(file, 'utf8');
   const [opening, closing] = [`<!-- figures: ${name} -->`, `<!-- end of ${name} -->`];
   const [from, to] = [page.indexOf(opening), page.indexOf(closing)];
   if (from < 0 || to < from) throw new Error(`${file} needs the lines ${opening} and ${closing}`);
-  writeFileSync(file, `${page.slice(0, from)}${opening}\n\n${text}\n\n${page.slice(to)}`);
+  return [page.slice(0, from) + opening, page.slice(from + opening.length, to).trim(), page.slice(to)];
 }
 
-export function publish(checkout: string, name: string, { text, headline, plot }: Rendered): void {
+function replaceMarked(file: string, name: string, text: string): void {
+  writeFileSync(file, splitAt(file, name).with(1, text).join('\n\n'));
+}
+
+export function publishSummary(checkout: string): void {
+  const summary = summaryOf((name) => splitAt(path.join(checkout, 'docs', 'benchmarks.md'), name)[1]);
+  replaceMarked(path.join(checkout, 'README.md'), 'summary', summary);
+}
+
+export function publish(checkout: string, name: string, { text, plot }: Rendered): void {
   replaceMarked(path.join(checkout, 'docs', 'benchmarks.md'), name, text);
-  if (headline !== undefined) replaceMarked(path.join(checkout, 'README.md'), name, headline);
   if (plot !== undefined) writeFileSync(path.join(checkout, 'docs', `${name}.svg`), plot);
 }

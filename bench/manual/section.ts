@@ -32,8 +32,6 @@ export interface Table<Report = never> {
   readonly sections: readonly Section[];
   readonly text: (reports: readonly [Report, ...Report[]]) => string;
   readonly plot?: (reports: readonly [Report, ...Report[]]) => string;
-  /** The text for the README. */
-  readonly headline?: (reports: readonly [Report, ...Report[]]) => string;
 }
 
 export const distinct = <T>(values: readonly T[]): T[] => [...new Set(values)];

@@ -3,7 +3,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { tables } from '../../../bench/manual/command.ts';
-import { publish, render } from '../../../bench/manual/pages.ts';
+import { publish, publishSummary, render } from '../../../bench/manual/pages.ts';
 import { Results } from '../../../bench/manual/results.ts';
 import { spread } from '../../../bench/manual/section.ts';
 import { WarmUps } from '../../../bench/runner/warm-up.ts';
@@ -80,12 +80,36 @@ it('a table replaces only its own part of the page, and names its commit and any
   expect(() => publish(directory, 'b', rendered)).toThrow('needs the lines <!-- figures: b -->');
 });
 
-it.each([
-  { page: 'docs/benchmarks.md', expected: tables },
-  { page: 'README.md', expected: tables.filter(({ headline }) => headline) },
-])('$page marks the place of each of its tables', ({ page, expected }) => {
-  const marked = readFileSync(path.join(root, page), 'utf8').matchAll(
-    /<!-- figures: (\S+) -->[^]*?<!-- end of \1 -->/g,
-  );
-  expect([...marked].map(([, name]) => name).sort()).toEqual(expected.map(({ name }) => name).sort());
+const [manual, readme] = ['docs/benchmarks.md', 'README.md'].map((page) => readFileSync(path.join(root, page), 'utf8'));
+
+it('the manual marks the place of each of its tables', () => {
+  const marked = manual.matchAll(/<!-- figures: (\S+) -->[^]*?<!-- end of \1 -->/g);
+  expect([...marked].map(([, name]) => name).sort()).toEqual(tables.map(({ name }) => name).sort());
+});
+
+describe('the README', () => {
+  function readmeFor(page) {
+    const directory = newDirectory();
+    mkdirSync(path.join(directory, 'docs'));
+    writeFileSync(path.join(directory, 'docs', 'benchmarks.md'), page);
+    writeFileSync(path.join(directory, 'README.md'), readme);
+    publishSummary(directory);
+    return readFileSync(path.join(directory, 'README.md'), 'utf8');
+  }
+
+  it('has the figures of the manual; `npm run bench -- manual --render` updates it', () => {
+    expect(readmeFor(manual)).toBe(readme);
+  });
+
+  it('follows a new measurement, with its failed calls and unsteady rates', () => {
+    const notes = ['Failed calls: 3 (plain).', 'These rates were not yet steady when their warm-up ended: tuned.'];
+    const page = manual
+      .replace(/(?<=Three nodes, plain \|).*/, ' 7 | 8 | 9 (1 to 10) | 11 |')
+      .replace('<!-- end of order-entry', `${notes.join('\n\n')}\n\n$&`);
+    for (const text of ['| 7 | PostgreSQL | 9 (1 to 10) |', ...notes]) expect(readmeFor(page)).toContain(text);
+  });
+
+  it.each(['Three nodes, tuned', 'relative to etcd'])('is not written if the manual lacks "%s"', (text) => {
+    expect(() => readmeFor(manual.replace(text, 'other'))).toThrow(text);
+  });
 });
