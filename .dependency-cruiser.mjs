@@ -255,12 +255,14 @@ room('simulator', '^node/testing/(?!index[.]ts$)', ...product);
 room('testing', '^node/testing/index[.]ts$', ...product, 'simulator');
 // The benchmarks and the simulation run the same application.
 room('order-entry', '^bench/order-entry/(application|inputs|rows)[.]ts$', ...product);
+room('bench/builder', '^bench/runner/simulated[.]ts$', ...product, 'simulator');
 room(
   'sim',
   '^test/sim/(?!planted/|workflows/|gateway/|restored/|schemas/|backup-life/|ordinary/|lookups/(runs|scripts|tenant)|.*[.]test[.]ts$)',
   ...product,
   'simulator',
   'order-entry',
+  'bench/builder',
 );
 // Unit tests and simulated workloads share the backup folder in memory.
 room('backup-scene', '^test/unit/backup/scene[.]ts$', ...product, 'simulator', 'sim', 'testing');
@@ -285,6 +287,7 @@ room(
   'simulator',
   'sim',
   'order-entry',
+  'bench/builder',
 );
 // Instructions are counted in one thread, which constructs its nodes itself.
 room('bench/counted', '^bench/instructions/(?!command)', ...product, 'simulator', 'order-entry', 'released');
@@ -292,7 +295,7 @@ room('bench/counted', '^bench/instructions/(?!command)', ...product, 'simulator'
 room(
   'bench',
   '^bench/(?!instructions/(?!command))' +
-    '(?!(queues/finished-jobs|networks/(simulated|layout)|overload/(simulated|traffic)|(scale|repair)/simulated)[.]ts$)',
+    '(?!(queues/finished-jobs|networks/(simulated|layout)|overload/(simulated|traffic)|(scale|repair|runner)/simulated)[.]ts$)',
   'bench/simulated-sites',
   'bench/finished-jobs',
   'bench/counted',
@@ -311,7 +314,7 @@ room(
   'released',
 );
 // The comparison with earlier releases builds its clusters and tables as the benchmarks do.
-const comparing = ['simulator', 'sim', 'released', 'bench', 'bench/simulated-sites'];
+const comparing = ['simulator', 'sim', 'released', 'bench', 'bench/builder'];
 room('ordinary', '^test/sim/ordinary/(?!.*[.]test[.]ts$)', ...product, ...comparing);
 room('test', '^test/(?!sim/|(compat/released|npm)[.]ts$)|^test/sim/.*[.]test[.]ts$', ...Object.keys(rooms));
 

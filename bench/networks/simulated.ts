@@ -1,13 +1,7 @@
 /** Latencies in the simulator, with default settings and no jitter. Work takes no time, so all machines give the same figures. */
-import { Router } from '../../client/connection/routing.ts';
-import { Database, queue } from '../../client/index.ts';
-import { settingsOf } from '../../client/options.ts';
-import { checkConfig } from '../../node/config.ts';
-import { Node } from '../../node/node.ts';
-import { Driver } from '../../node/testing/api/driver.ts';
+import { queue, type Database } from '../../client/index.ts';
 import { urlOf } from '../../node/testing/plan/shape.ts';
-import type { Latency } from '../../node/testing/world/latency.ts';
-import { World } from '../../node/testing/world/world.ts';
+import { latency, SimulatedCluster } from '../runner/simulated.ts';
 import {
   clients,
   distanceMs,
@@ -34,66 +28,43 @@ export const faults: readonly Fault[] = [
 export const missesGoal = ({ call, ms, limitMs }: Cell): boolean => ms > (call === 'job' ? 1.5 : 1.25) * limitMs;
 
 const samples: Record<Call, number> = { get: 24, set: 12, update: 12, add: 12, list: 24, job: 5 };
-const fixed = (baseMs: number): Latency => ({ baseMs, jitterMs: 0, tailChance: 0, tailMs: 0 });
 const mean = (values: number[]): number => values.reduce((sum, value) => sum + value, 0) / values.length;
 const range = (count: number): number[] => [...Array(count).keys()];
 
-export class SimulatedSites {
-  readonly #world = new World({
-    seed: 'latency',
-    traceLength: 50,
-    turnsPerMacrotask: 100,
-    network: { turnMs: 0 },
-    disk: { flush: fixed(flushMs), bytesPerMs: Infinity },
-  });
-  readonly #driver = new Driver(this.#world.scheduler);
+export class SimulatedSites extends SimulatedCluster {
   readonly #dbs: Database[] = [];
   readonly #layout: Layout;
 
   static async measure(layout: Layout, fault: Fault): Promise<Cell[]> {
     const sites = new SimulatedSites(layout);
-    await sites.#start();
-    return sites.#world.settle(
-      sites.#driver.begin(() => sites.#measure(fault)),
-      3_600_000,
-    );
+    // A new node reads from a majority inside transactions too, until it has compared its data with the others.
+    await sites.start(35_000);
+    for (const client of clients) sites.#dbs.push(await sites.world.settle(sites.connect(client)));
+    return sites.run(() => sites.#measure(fault));
   }
 
   private constructor(layout: Layout) {
+    const settings = { cluster: 'latency', nodes: nodes.map((id) => ({ id, url: urlOf(id), zone: id })) };
+    const disk = { flush: latency(flushMs, 0), bytesPerMs: Infinity };
+    super(nodes, { seed: 'latency', settings, network: { turnMs: 0 }, disk });
     this.#layout = layout;
-  }
-
-  async #start(): Promise<void> {
-    const world = this.#world;
-    const checked = checkConfig({ cluster: 'latency', nodes: nodes.map((id) => ({ id, url: urlOf(id), zone: id })) });
-    if (!('config' in checked)) throw new Error(JSON.stringify(checked.faults));
-    const store = { ...checked.config.store, journalSegmentBytes: 2 ** 20, headCacheEntries: 10_000 };
     this.#inject({});
-    for (const id of nodes) {
-      world.addHost(id).start((runtime) => {
-        new Node(runtime, { ...checked.config, store }, id).start((error) => error && runtime.fatal(error.message));
-      });
-    }
-    // A new node reads from a majority inside transactions too, until it has compared its data with the others.
-    await world.runFor(35_000);
-    for (const client of clients) {
-      const runtime = world.addHost(client, { usesPromises: true }).boot();
-      this.#dbs.push(new Database(await world.settle(Router.open(settingsOf({ nodes: nodes.map(urlOf) }), runtime))));
-    }
   }
 
   #inject(fault: Fault): void {
-    const [world, hosts] = [this.#world, [...nodes, ...clients]];
+    const [world, hosts] = [this.world, [...nodes, ...clients]];
     for (const a of hosts)
-      for (const b of hosts) world.network.link(a, b).latency.change(fixed(distanceMs(this.#layout, fault, a, b) / 2));
+      for (const b of hosts) world.network.link(a, b).latency.change(latency(distanceMs(this.#layout, fault, a, b) / 2, 0));
     if (fault.disk !== undefined) world.host(fault.disk).disk.faults.delayMs = slowDiskMs;
-    if (fault.down !== undefined) world.host(fault.down).crash();
+    if (fault.down === undefined) return;
+    world.onExit = () => {};
+    world.host(fault.down).crash();
   }
 
   async #measure(fault: Fault): Promise<Cell[]> {
     await this.#fill();
     this.#inject(fault);
-    await this.#driver.sleep(3_000);
+    await this.driver.sleep(3_000);
     const cells: Cell[] = [];
     for (const [c, client] of clients.entries()) cells.push(...(await this.#alone(this.#dbs[c]!, client, fault)));
     if (Object.keys(fault).length > 0) return cells;
@@ -113,9 +84,9 @@ export class SimulatedSites {
   }
 
   async #time(call: () => Promise<unknown>): Promise<number> {
-    const beganMs = this.#world.nowMs;
+    const beganMs = this.world.nowMs;
     await call();
-    return this.#world.nowMs - beganMs;
+    return this.world.nowMs - beganMs;
   }
 
   /** One caller makes one call after another, each on its own key. */
@@ -137,10 +108,10 @@ export class SimulatedSites {
       // The first list after a pause waits for a flush at each replica that it asks.
       if (call === 'list') for (const i of range(6)) await calls.list(i);
       const worker = call === 'job' ? db.work(jobs, (job) => job.done(() => {}).then(() => finished())) : null;
-      if (worker) await this.#driver.sleep(2_000);
+      if (worker) await this.driver.sleep(2_000);
       const taken: number[] = [];
       for (const i of range(samples[call])) {
-        if (worker) await this.#driver.sleep(337);
+        if (worker) await this.driver.sleep(337);
         taken.push(await this.#time(() => calls[call](i)));
       }
       await worker?.stop();
@@ -151,10 +122,10 @@ export class SimulatedSites {
 
   /** The client begins 200 sets a second, at random times. */
   async #busy(db: Database, client: string): Promise<Cell> {
-    const random = this.#world.random.fork(`arrivals at ${client}`);
+    const random = this.world.random.fork(`arrivals at ${client}`);
     const calls: Promise<number>[] = [];
     for (const i of range(300)) {
-      await this.#driver.sleep(random.exponential(5));
+      await this.driver.sleep(random.exponential(5));
       calls.push(this.#time(() => db.set(['busy', client, i], i)));
     }
     const ms = mean((await Promise.all(calls)).slice(100));

@@ -1,11 +1,9 @@
 /** A cluster with default settings in virtual time, in which one resource is scarce on every node. */
-import { connect, type Database } from '../../client/index.ts';
-import { checkConfig } from '../../node/config.ts';
-import { Node } from '../../node/node.ts';
-import { Driver } from '../../node/testing/api/driver.ts';
-import { nodeIds, urlOf } from '../../node/testing/plan/shape.ts';
+import type { connect, Database } from '../../client/index.ts';
+import { nodeIds } from '../../node/testing/plan/shape.ts';
 import { limitResources, type ResourceLimits } from '../../node/testing/world/limits.ts';
-import { World, type WorldOptions } from '../../node/testing/world/world.ts';
+import type { World } from '../../node/testing/world/world.ts';
+import { SimulatedCluster } from '../runner/simulated.ts';
 import type { Subject } from './traffic.ts';
 
 export const resources = ['link', 'disk', 'processor'] as const;
@@ -57,74 +55,18 @@ function operationOf({ workload }: Setup, world: World): (db: Database) => Promi
   };
 }
 
-export interface NodeCode {
-  readonly Node: typeof Node;
-  readonly checkConfig: typeof checkConfig;
-}
-
-interface NodesSetup {
-  /** Sections of the configuration. */
-  readonly settings: Readonly<Record<string, unknown>>;
-  readonly segmentBytes: number;
-  readonly settleMs: number;
-  /** Of another release. */
-  readonly code?: NodeCode;
-}
-
-/** By default, one site with quick disks. */
-export function newWorld(seed: string, options: Partial<WorldOptions> = {}): World {
-  const latency = (ms: number) => ({ baseMs: ms, jitterMs: ms, tailChance: 0, tailMs: 0 });
-  return new World({
-    seed,
-    stepsMax: 1e9,
-    traceLength: 50,
-    turnsPerMacrotask: 100,
-    network: { latency: latency(0.1) },
-    disk: { flush: latency(0.5) },
-    ...options,
-  });
-}
-
-export async function startNodes(world: World, ids: readonly string[], setup: NodesSetup): Promise<Node[]> {
-  const { code = { Node, checkConfig } } = setup;
-  const checked = code.checkConfig({
-    cluster: 'overload',
-    ...setup.settings,
-    nodes: ids.map((id) => ({ id, url: urlOf(id) })),
-  });
-  if (!('config' in checked)) throw new Error(JSON.stringify(checked.faults));
-  const store = { ...checked.config.store, journalSegmentBytes: setup.segmentBytes, headCacheEntries: 10_000 };
-  world.onExit = ({ name }, { reason }) => {
-    throw new Error(`${name} has ended: ${reason}`);
-  };
-  const nodes: Node[] = [];
-  for (const id of ids) {
-    world.addHost(id).start((runtime) => {
-      const node = new code.Node(runtime, { ...checked.config, store }, id);
-      nodes.push(node);
-      node.start((error) => error && runtime.fatal(error.message));
-    });
-  }
-  await world.runFor(setup.settleMs);
-  return nodes;
-}
-
 export async function inSimulation<T>(setup: Setup, measure: (subject: SimulatedSubject) => Promise<T>): Promise<T> {
   const { timeoutMs, clients } = setup;
-  const world = newWorld('overload');
-  const ids = nodeIds(setup.nodes);
-  await startNodes(world, ids, { settings: { partitions: 64 }, segmentBytes: 2 ** 18, settleMs: 3_000 });
+  const [settings, store] = [{ partitions: 64 }, { journalSegmentBytes: 2 ** 18 }];
+  const cluster = new SimulatedCluster(nodeIds(setup.nodes), { seed: 'overload', settings, store });
+  const { world, driver, ids } = cluster;
+  await cluster.start(3_000);
   const floodClients: Database[] = [];
-  for (let i = 0; i <= clients; i++) {
-    const environment = world.addHost(`c${i}`, { usesPromises: true }).boot();
-    const options = { nodes: ids.map(urlOf), timeoutMs, environment };
-    floodClients.push(await world.settle((setup.connect ?? connect)(options)));
-  }
+  for (let i = 0; i <= clients; i++) floodClients.push(await world.settle(cluster.connect(`c${i}`, { timeoutMs }, setup.connect)));
   const lightClient = floodClients.pop() as Database;
-  const driver = new Driver(world.scheduler);
   const operation = operationOf(setup, world);
   let calls = 0;
-  const run = async (): Promise<T> => {
+  return cluster.run(async () => {
     await lightClient.transaction((tx) => {
       for (let row = 0; row < 10 * families; row++) tx.set([['family', row % families], row], smallValue);
     });
@@ -141,6 +83,5 @@ export async function inSimulation<T>(setup: Setup, measure: (subject: Simulated
       flood: () => operation(floodClients[calls++ % clients] as Database),
       light: () => operation(lightClient),
     });
-  };
-  return world.settle(driver.begin(run), 3_600_000);
+  });
 }

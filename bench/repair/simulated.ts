@@ -1,12 +1,11 @@
 /** Three nodes in virtual time, of which n3 misses writes to one large family. Work takes no time there. */
 import type { Database, Key } from '../../client/index.ts';
 import { TestCluster } from '../../node/testing/api/cluster.ts';
-import { Driver } from '../../node/testing/api/driver.ts';
 import { answerTo } from '../../node/anti-entropy/exchange-messages.ts';
 import { SimCluster } from '../../node/testing/cluster.ts';
 import { messagesIn } from '../../node/testing/frames.ts';
 import { goodDay } from '../../node/testing/plan/conditions.ts';
-import { World } from '../../node/testing/world/world.ts';
+import { SimulatedCluster } from '../runner/simulated.ts';
 
 export interface Case {
   readonly missed: number;
@@ -37,9 +36,8 @@ const value = 'x'.repeat(100);
 const keyOf = (n: number): Key => [['tenant', 1], n];
 const answers = new Set<number>(Object.values(answerTo));
 
-class Scene {
-  readonly world = new World({ seed: 'repair', stepsMax: 1e9, traceLength: 50, turnsPerMacrotask: 100 });
-  readonly driver = new Driver(this.world.scheduler);
+class Scene extends SimulatedCluster {
+  /** The simulator's supervisor starts the nodes, because they are crashed and restarted. */
   readonly sim = new SimCluster(
     this.world,
     {
@@ -60,6 +58,7 @@ class Scene {
   #next: number;
 
   constructor(size: number) {
+    super(['n1', 'n2', 'n3'], { seed: 'repair', network: {}, disk: {} });
     this.#size = this.#next = size;
     // The simulator's monitors would take most of the time.
     this.world.network.onReceived = null;
@@ -161,7 +160,7 @@ export async function measureCases(
   onCost: (one: Case, cost: Cost) => void,
 ): Promise<void> {
   const scene = new Scene(size);
-  const run = async (): Promise<void> => {
+  await scene.run(async () => {
     await scene.driver.sleep(3_000);
     const db = await scene.cluster.connect({ timeoutMs: 60_000, cacheBytes: 0 });
     await scene.write(
@@ -169,6 +168,5 @@ export async function measureCases(
       Array.from({ length: size }, (_, n) => n),
     );
     for (const one of cases) onCost(one, await scene.measure(db, one));
-  };
-  await scene.world.settle(scene.driver.begin(run), 3_600_000);
+  });
 }

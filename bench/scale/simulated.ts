@@ -1,17 +1,16 @@
 /** A cluster in virtual time whose processes have one simulated core each, and which counts what they do. */
-import { connect, type Database } from '../../client/index.ts';
+import type { Database } from '../../client/index.ts';
 import { routerOf } from '../../client/router-of.ts';
 import { decodeBody } from '../../client/wire/messages/codec.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import { Kind, type JournalRecord } from '../../node/store/records.ts';
-import { Driver } from '../../node/testing/api/driver.ts';
 import { messagesIn } from '../../node/testing/frames.ts';
-import { nodeIds, urlOf } from '../../node/testing/plan/shape.ts';
+import { nodeIds } from '../../node/testing/plan/shape.ts';
 import { prices } from '../../node/testing/world/prices.ts';
 import type { Processor } from '../../node/testing/world/processor.ts';
 import type { World } from '../../node/testing/world/world.ts';
 import { recordsIn } from '../../test/sim/story/journal.ts';
-import { newWorld, startNodes } from '../overload/simulated.ts';
+import { SimulatedCluster } from '../runner/simulated.ts';
 
 export const counted = ['messages', 'frames', 'records', 'flushes', 'retries'] as const;
 export type Counts = Record<(typeof counted)[number], number>;
@@ -74,18 +73,13 @@ export async function inModel<T>(
   seed: string,
   measure: (cluster: ModelCluster) => Promise<T>,
 ): Promise<T> {
-  const world = newWorld(seed);
-  const ids = nodeIds(nodes);
-  await startNodes(world, ids, { settings: {}, segmentBytes: 2 ** 20, settleMs: 1_000 });
-  const open = (number: number): Promise<Database> => {
-    const environment = world.addHost(`c${number}`, { usesPromises: true }).boot();
-    const options = { nodes: ids.map(urlOf), timeoutMs: 60_000, environment };
-    return world.settle(connect(options));
-  };
+  const simulated = new SimulatedCluster(nodeIds(nodes), { seed });
+  const { world, driver, ids } = simulated;
+  await simulated.start(1_000);
+  const open = (nth: number): Promise<Database> => world.settle(simulated.connect(`c${nth}`, { timeoutMs: 60_000 }));
   const clients: [Database, ...Database[]] = [await open(0)];
   while (clients.length < nodes / nodesPerClient) clients.push(await open(clients.length));
   await world.runFor(300);
-  const driver = new Driver(world.scheduler);
   const random = world.random.fork('calls');
   const cluster: ModelCluster = {
     nodes,
@@ -94,8 +88,5 @@ export async function inModel<T>(
     sleep: (ms) => driver.sleep(ms),
     read: startCounting(world, ids, clients),
   };
-  return world.settle(
-    driver.begin(() => measure(cluster)),
-    3_600_000,
-  );
+  return simulated.run(() => measure(cluster));
 }

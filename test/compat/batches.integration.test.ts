@@ -1,12 +1,12 @@
 /** A transaction whose batch another member aborts keeps its only attempt, with the present client and with released ones. */
 import { expect, it } from 'vitest';
-import { newWorld, startNodes } from '../../bench/overload/simulated.ts';
+import { SimulatedCluster } from '../../bench/runner/simulated.ts';
 import { connect, type DtpError } from '../../client/index.ts';
 import { encodeKey } from '../../client/keys/keys.ts';
 import { routerOf } from '../../client/router-of.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import { messagesIn } from '../../node/testing/frames.ts';
-import { nodeIds, urlOf } from '../../node/testing/plan/shape.ts';
+import { nodeIds } from '../../node/testing/plan/shape.ts';
 import { fifthRelease, fourthRelease, load, released } from './released.ts';
 import { testedReleases } from './tested-releases.ts';
 
@@ -17,15 +17,12 @@ it.each(['present', ...testedReleases(fourthRelease, fifthRelease)])(
       release === 'present'
         ? { connect }
         : await load<{ connect: typeof connect }>(await released(release), 'client/index.js');
-    const world = newWorld('batches');
-    const ids = nodeIds(6);
-    await startNodes(world, ids, { settings: { partitions: 64 }, segmentBytes: 2 ** 18, settleMs: 1_000 });
-    const optionsOf = (host: string) => ({
-      nodes: ids.map(urlOf),
-      environment: world.addHost(host, { usesPromises: true }).boot(),
-    });
-    const db = await world.settle(library.connect(optionsOf('c1')));
-    const rival = await world.settle(connect(optionsOf('c2')));
+    const [settings, store] = [{ partitions: 64 }, { journalSegmentBytes: 2 ** 18 }];
+    const cluster = new SimulatedCluster(nodeIds(6), { seed: 'batches', settings, store });
+    const { world } = cluster;
+    await cluster.start(1_000);
+    const db = await world.settle(cluster.connect('c1', {}, library.connect));
+    const rival = await world.settle(cluster.connect('c2'));
     const groupOf = (tag: number) => routerOf(rival).groupOf(routerOf(rival).partitionOf(encodeKey(`{${tag}}`)));
     const farTag = [...Array(100).keys()].find((tag) => groupOf(tag).every((id) => !groupOf(0).includes(id)))!;
     const pairs = Array.from({ length: 6 }, (_, i) => [`{0}${i}`, `{${farTag}}${i}`] as const);

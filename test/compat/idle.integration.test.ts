@@ -1,10 +1,7 @@
 /** Each end of a session decides alone when to rest, so the present release and an earlier one can be idle together. */
 import { expect, it } from 'vitest';
-import { newWorld } from '../../bench/overload/simulated.ts';
-import { connect } from '../../client/index.ts';
-import { checkConfig } from '../../node/config.ts';
-import { Node } from '../../node/node.ts';
-import { nodeIds, urlOf } from '../../node/testing/plan/shape.ts';
+import { presentCode, SimulatedCluster } from '../../bench/runner/simulated.ts';
+import { nodeIds } from '../../node/testing/plan/shape.ts';
 import { fifthRelease, fourthRelease, load, released } from './released.ts';
 import { testedReleases } from './tested-releases.ts';
 
@@ -20,23 +17,11 @@ it.each(testedReleases(fourthRelease, fifthRelease).flatMap((commit) => mixtures
     const directory = await released(commit);
     const files = ['client/index.js', 'node/config.js', 'node/node.js'];
     const old = Object.assign({}, ...(await Promise.all(files.map((file) => load(directory, file)))));
-    const world = newWorld('idle');
-    const nodes = nodeIds(3).map((id) => ({ id, url: urlOf(id) }));
-    for (const { id } of nodes) {
-      const release = oldNodes.includes(id) ? old : { Node, checkConfig };
-      const { config } = release.checkConfig({ cluster: 'idle', partitions: 64, nodes });
-      world
-        .addHost(id)
-        .start((runtime) =>
-          new release.Node(runtime, config, id).start((error) => error && runtime.fatal(error.message)),
-        );
-    }
-    await world.runFor(3_000);
-    const environment = world.addHost('c1', { usesPromises: true }).boot();
+    const cluster = new SimulatedCluster(nodeIds(3), { seed: 'idle', settings: { cluster: 'idle', partitions: 64 } });
+    const { world } = cluster;
+    await cluster.start(3_000, (id) => (oldNodes.includes(id) ? old : presentCode));
     const connections = new Set();
-    const db = await world.settle(
-      (isClientOld ? old.connect : connect)({ nodes: nodes.map(({ url }) => url), environment }),
-    );
+    const db = await world.settle(cluster.connect('c1', {}, (isClientOld ? old : presentCode).connect));
     const numbers = [...Array(9).keys()];
     const batches = Promise.all(numbers.map((i) => db.watch(['quiet', i], { heartbeatMs: Infinity }).next()));
     await world.runFor(1_000);

@@ -1,22 +1,15 @@
 /** A released client beside a space with a version. */
 import { expect, it } from 'vitest';
-import { newWorld } from '../../bench/overload/simulated.ts';
+import { SimulatedCluster } from '../../bench/runner/simulated.ts';
 import { connect, space } from '../../client/index.ts';
-import { checkConfig } from '../../node/config.ts';
-import { Node } from '../../node/node.ts';
-import { urlOf } from '../../node/testing/plan/shape.ts';
 import { fifthRelease, load, released } from './released.ts';
 
 it('a client of 0.5.0 gets errors that it knows, and cannot take the unique value of a newer row', async () => {
   const old = await load(await released(fifthRelease), 'client/index.js');
-  const world = newWorld('schemas');
-  const { config } = checkConfig({ cluster: 'schemas', partitions: 16, nodes: [{ id: 'n1', url: urlOf('n1') }] });
-  world
-    .addHost('n1')
-    .start((runtime) => new Node(runtime, config, 'n1').start((error) => error && runtime.fatal(error.message)));
-  await world.runFor(3_000);
-  const open = (host, dial) =>
-    world.settle(dial({ nodes: [urlOf('n1')], environment: world.addHost(host, { usesPromises: true }).boot() }));
+  const cluster = new SimulatedCluster(['n1'], { seed: 'schemas', settings: { partitions: 16 } });
+  const { world } = cluster;
+  await cluster.start(3_000);
+  const open = (host, dial) => world.settle(cluster.connect(host, {}, dial));
   const [oldDb, db] = [await open('c1', old.connect), await open('c2', connect)];
   const codeOf = (call) => world.settle(call.catch((error) => error.code));
   const options = { by: { email: (row) => row.email }, unique: ['email'] };

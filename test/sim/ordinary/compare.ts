@@ -2,20 +2,18 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { connect } from '../../../client/index.ts';
-import { checkConfig } from '../../../node/config.ts';
-import { Node } from '../../../node/node.ts';
+import { presentCode, type Code } from '../../../bench/runner/simulated.ts';
 import { load, released } from '../../compat/released.ts';
 import { hasEqualNodes, type Conditions } from './conditions.ts';
-import { runUnder, type CallResult, type Code, type Result } from './run.ts';
+import { runUnder, type CallResult, type Result } from './run.ts';
 
-export const checkout: Code = { Node, checkConfig, connect };
+export const checkout: Code = presentCode;
 
 /** A release's result depends only on the conditions and on the code that simulates them. */
 function cacheKeyOf(conditions: Conditions, root: string): string {
   const world = readdirSync(path.join(root, 'node/testing/world')).map((file) => `node/testing/world/${file}`);
   const hash = createHash('sha256').update(JSON.stringify(conditions));
-  for (const file of [...world, 'test/sim/ordinary/run.ts', 'bench/overload/simulated.ts'])
+  for (const file of [...world, 'test/sim/ordinary/run.ts', 'bench/runner/simulated.ts'])
     hash.update(readFileSync(path.join(root, file)));
   return hash.digest('hex');
 }

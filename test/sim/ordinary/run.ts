@@ -1,16 +1,11 @@
 /** Runs the nodes and clients of one release under given conditions. Each release gets the same calls at the same times. */
-import { newWorld, startNodes, type NodeCode } from '../../../bench/overload/simulated.ts';
-import type { connect, Database } from '../../../client/index.ts';
-import type { Node } from '../../../node/node.ts';
-import { Driver } from '../../../node/testing/api/driver.ts';
-import { nodeIds, urlOf } from '../../../node/testing/plan/shape.ts';
+import { SimulatedCluster, type Code } from '../../../bench/runner/simulated.ts';
+import type { Database } from '../../../client/index.ts';
+import type { Driver } from '../../../node/testing/api/driver.ts';
+import { nodeIds } from '../../../node/testing/plan/shape.ts';
 import { limitResources } from '../../../node/testing/world/limits.ts';
 import type { World } from '../../../node/testing/world/world.ts';
 import { rowsPerList, type CallKind, type Conditions, type Step } from './conditions.ts';
-
-export interface Code extends NodeCode {
-  readonly connect: typeof connect;
-}
 
 export interface CallResult {
   readonly atMs: number;
@@ -57,11 +52,11 @@ function scheduleStep(world: World, ids: readonly string[], { part, nodes, extra
   world.after(atMs + forMs, () => add(-extraMs));
 }
 
-function watchSuspicions(world: World, nodes: readonly Node[]): Set<string> {
+function watchSuspicions({ world, ids, nodes }: SimulatedCluster): Set<string> {
   const suspicions = new Set<string>();
   world.onLog = (host, event) => void (suspiciousEvents.includes(event) && suspicions.add(`${host}: ${event}`));
   const look = (turn: number): void => {
-    const { unhealthy = [] } = (nodes[turn % nodes.length] as Node).status as { unhealthy?: { node: string }[] };
+    const { unhealthy = [] } = nodes.get(ids[turn % ids.length]!)!.status as { unhealthy?: { node: string }[] };
     for (const { node } of unhealthy) suspicions.add(`${node} is unhealthy`);
     world.after(1_000, () => look(turn + 1));
   };
@@ -98,23 +93,20 @@ async function makeCalls(
 
 export async function runUnder(conditions: Conditions, code: Code): Promise<Result> {
   const { seed, link, flush, step } = conditions;
-  const world = newWorld(`ordinary ${seed}`, { network: { latency: link }, disk: { flush } });
+  const cluster = new SimulatedCluster(nodeIds(conditions.nodes), {
+    seed: `ordinary ${seed}`,
+    network: { latency: link },
+    disk: { flush },
+    settings: { partitions: 16 },
+    store: { journalSegmentBytes: 2 ** 21 },
+  });
+  const { world, driver, ids } = cluster;
   // Hashing every frame would take much of the run's time.
   world.trace.record = () => {};
-  const ids = nodeIds(conditions.nodes);
   world.network.geography.lay(ids, conditions.distances);
-  const nodes = await startNodes(world, ids, {
-    code,
-    settings: { partitions: 16 },
-    segmentBytes: 2 ** 21,
-    settleMs: 2_000,
-  });
-  const connecting = Array.from({ length: conditions.clients }, (_, i) => {
-    const environment = world.addHost(`c${i}`, { usesPromises: true }).boot();
-    return code.connect({ nodes: ids.map(urlOf), environment });
-  });
+  await cluster.start(2_000, () => code);
+  const connecting = Array.from({ length: conditions.clients }, (_, i) => cluster.connect(`c${i}`, {}, code.connect));
   const clients = await world.settle(Promise.all(connecting));
-  const driver = new Driver(world.scheduler);
   const run = async (): Promise<Result> => {
     await (clients[0] as Database).transaction((tx) => {
       for (let i = 0; i < lists * rowsPerList; i++)
@@ -124,8 +116,8 @@ export async function runUnder(conditions: Conditions, code: Code): Promise<Resu
     limitResources(world, ids, ids, conditions.limits);
     if (step !== null) scheduleStep(world, ids, step);
     for (const { node, atMs, forMs } of conditions.pauses) world.after(atMs, () => world.host(node).pause(forMs));
-    const suspicions = watchSuspicions(world, nodes);
+    const suspicions = watchSuspicions(cluster);
     return { calls: await makeCalls(world, driver, clients, conditions), suspicions: [...suspicions] };
   };
-  return world.settle(driver.begin(run), 600_000);
+  return cluster.run(run, 600_000);
 }

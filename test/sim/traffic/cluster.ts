@@ -1,12 +1,9 @@
-/** A simulated cluster with the default settings, in which traffic is counted. It has no monitor, which would take most of the time. */
-import { Database } from '../../../client/database.ts';
-import { settingsOf } from '../../../client/options.ts';
-import { Router } from '../../../client/connection/routing.ts';
-import { checkConfig, type Config } from '../../../node/config.ts';
-import { Node } from '../../../node/node.ts';
+/** A simulated cluster in which traffic is counted. */
+import { SimulatedCluster } from '../../../bench/runner/simulated.ts';
+import type { Database } from '../../../client/database.ts';
 import { nodeIds, urlOf } from '../../../node/testing/plan/shape.ts';
 import type { Random } from '../../../node/testing/world/random.ts';
-import { World, type WorldOptions } from '../../../node/testing/world/world.ts';
+import type { WorldOptions } from '../../../node/testing/world/world.ts';
 import { TrafficTally } from './tally.ts';
 
 /**
@@ -44,15 +41,8 @@ export const calls = {
 } as const;
 export type CallName = keyof typeof calls;
 
-export class CountedCluster {
-  readonly world: World;
-  readonly nodes = new Map<string, Node>();
+export class CountedCluster extends SimulatedCluster {
   readonly clients: Database[] = [];
-  #config!: Config;
-
-  private constructor(machines: typeof busyMachines) {
-    this.world = new World({ traceLength: 50, ...machines });
-  }
 
   static async start(
     nodes: number,
@@ -60,52 +50,25 @@ export class CountedCluster {
     machines = busyMachines,
     journalSegmentBytes = 1_024 * 1_024,
   ): Promise<CountedCluster> {
-    const cluster = new CountedCluster(machines);
-    const { world } = cluster;
-    await cluster.#found(nodeIds(nodes), journalSegmentBytes);
-    for (let i = 1; i <= clients; i++) {
-      const runtime = world.addHost(`client${i}`, { usesPromises: true }).boot();
-      cluster.clients.push(
-        new Database(await world.settle(Router.open(settingsOf({ nodes: [urlOf('n1')] }), runtime))),
-      );
-    }
-    return cluster;
-  }
-
-  async #found(ids: readonly string[], journalSegmentBytes: number): Promise<void> {
-    const nodes = ids.map((id) => ({ id, url: urlOf(id) }));
-    const checked = checkConfig({ cluster: 'counted', replicationFactor: Math.min(3, ids.length), nodes });
-    if ('faults' in checked) throw new Error(JSON.stringify(checked.faults));
-    // Both are preallocated, and here all nodes share one process.
-    this.#config = {
-      ...checked.config,
-      store: { ...checked.config.store, journalSegmentBytes, headCacheEntries: 1_000 },
-    };
-    this.world.onExit = ({ name }, { reason }) => {
-      throw new Error(`${name} has ended: ${reason}`);
-    };
+    const settings = { cluster: 'counted', replicationFactor: Math.min(3, nodes) };
+    const store = { journalSegmentBytes, headCacheEntries: 1_000 };
+    const cluster = new CountedCluster(nodeIds(nodes), { ...machines, settings, store });
+    const { world, ids } = cluster;
     // Each node connects to those that sort after it, so those start first.
-    for (const id of [...ids].sort().reverse()) {
-      this.world.addHost(id);
-      this.#start(id);
-      await this.world.runFor(startsMs / ids.length);
+    for (const id of ids.toSorted().reverse()) {
+      world.addHost(id);
+      cluster.startNode(id);
+      await world.runFor(startsMs / nodes);
     }
-    await this.world.runFor(1_000);
-  }
-
-  #start(id: string): void {
-    this.world.host(id).start((runtime) => {
-      const node = new Node(runtime, this.#config, id);
-      // A node that learns that it has lost its data restarts.
-      node.onLost = () => runtime.process.crash();
-      node.start((error) => (error === undefined ? this.nodes.set(id, node) : runtime.fatal(error.message, {})));
-    });
+    await world.runFor(1_000);
+    for (let i = 1; i <= clients; i++) cluster.clients.push(await world.settle(cluster.connect(`client${i}`, { nodes: [urlOf('n1')] })));
+    return cluster;
   }
 
   /** Restarts a node with an empty disk, and resolves when it is in sync again. */
   async refill(id: string): Promise<void> {
     const { world, nodes } = this;
-    world.onExit = () => this.#start(id);
+    world.onExit = () => this.startNode(id);
     nodes.delete(id);
     world.host(id).crash();
     world.host(id).disk.wipe();

@@ -11,7 +11,6 @@ const steady = (baseMs) => ({ baseMs, jitterMs: 0, tailChance: 0, tailMs: 0 });
 const machines = {
   // Other seeds give 9 to 10.7 frames per call, depending on the order of conflicts.
   seed: 'orders 1',
-  turnsPerMacrotask: 100,
   network: { latency: steady(0.5) },
   disk: { flush: steady(0.01) },
 };
