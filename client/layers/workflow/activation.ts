@@ -45,8 +45,8 @@ const skippedCleanupText =
   'a run has ended while another branch was unfinished, so any wf.cleanup that follows in that branch was skipped. ' +
   'Set the option stopBranches to true to run it, or to false if no such branch needs it.';
 const caughtCancellationText =
-  'a cancelled run has completed, because its function caught the cancellation. ' +
-  "Set the option cancellation to 'lasting' to undo such runs, or to 'once' if they may complete.";
+  'a cancelled run goes on, because its function caught the cancellation. ' +
+  "Set the option cancellation to 'lasting' to undo such runs, or to 'once' if they may continue.";
 
 export function warn({ definition, warnings }: Host, { router }: Consumer, text: string): void {
   if (warnings.has(text) || warnings.size >= warningsMax) return;
@@ -55,6 +55,9 @@ export function warn({ definition, warnings }: Host, { router }: Consumer, text:
 }
 
 export const isOutside = ({ fn, kind }: Pending): boolean => fn !== undefined && kind !== 'transaction';
+
+const isWaitAfterCancel = ({ followsCancel, isProtected, fn, child }: Pending): boolean =>
+  followsCancel === true && isProtected !== true && (fn ?? child) === undefined;
 
 export class Activation {
   readonly #host: Host;
@@ -133,20 +136,22 @@ export class Activation {
     if (log.isDraining) return this.#drain(new Superseded());
     if (outcome?.kind === 'failed' && log.cancelEvent.kind === 'stop' && this.#replay.hasBranchesToStop)
       return log.commit(log.cancelEvent, () => ({ end: { begun: [...this.#begun] } }));
+    // A loop that swallows its cancellation may never end.
+    if (outcome === undefined && open.some(isWaitAfterCancel)) this.#warnOfCaughtCancellation();
     if (outcome === undefined || open.length > 0) return this.#execute(open);
     if (outcome.kind !== 'compensating' && this.#replay.hasBranchesToStop) this.#warnOfSkippedCleanup();
-    if (
-      outcome.kind === 'completed' &&
-      log.run.cancel !== undefined &&
-      this.#host.definition.catchesCancellation !== true
-    )
-      warn(this.#host, log.consumer, caughtCancellationText);
+    if (!('error' in outcome) && log.run.cancel !== undefined) this.#warnOfCaughtCancellation();
     if (outcome.kind !== 'failed')
       return (tx, run) => finish(tx, log, this.#host.definition, run, outcome, this.#replay.unsettled);
     return log.commit({ kind: 'compensate', name: '' }, () => ({
       end: { error: outcome.error, ...codeField(outcome) },
       run: { isCompensating: true },
     }));
+  }
+
+  #warnOfCaughtCancellation(): void {
+    const { cancellation, catchesCancellation } = this.#host.definition;
+    if (cancellation !== 'lasting' && catchesCancellation !== true) warn(this.#host, this.#log.consumer, caughtCancellationText);
   }
 
   /** Only a rejection would show whether this branch has a cleanup, but it would also run the branch's `catch` blocks. */

@@ -172,6 +172,22 @@ it.each([undefined, 'once'])('says that a run has completed despite its cancella
   }),
 );
 
+it.each([
+  ['waits again', 1, (wf) => wf.step('bill', () => {}).then(() => wf.sleep('day', dayMs))],
+  ['restarts', 1, (wf) => wf.restart(null)],
+  ['waits in its cleanup', 0, (wf) => wf.cleanup(() => wf.sleep('day', dayMs))],
+  ['cleans up and compensates', 0, (wf, error) => wf.step('free', () => {}).then(() => Promise.reject(error))],
+])('a run that catches its cancellation and %s causes %i warnings', (_how, count, rest) =>
+  withRun(async ({ launch, reaches, cancel, sleep }) => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+    onTestFinished(() => warn.mockRestore());
+    await launch(workflow('w', (wf) => wf.receive('never').catch((error) => rest(wf, error))));
+    await reaches('waiting');
+    await cancel();
+    await sleep(1_000);
+    expect(warn.mock.calls.map(([text]) => text)).toEqual(Array(count).fill(expect.stringContaining("'lasting'")));
+  }));
+
 it('passes a second cancellation to a child that waits in its cleanup', () =>
   withRun(async ({ launch, work, cancel, result, sleep }) => {
     work(workflow('child', (wf) => wf.receive('first').finally(() => wf.receive('second'))));
