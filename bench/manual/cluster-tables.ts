@@ -29,17 +29,13 @@ function storesTable({ figures, measurements, targets }: Report): string {
       return [
         workloadTitles[workload]!,
         String(callers),
-        spreadIn(own, 'perSecond'), spreadIn(own, 'p99Ms'),
+        spreadIn(own, 'perSecond'),
+        spreadIn(own, 'p99Ms'),
         ...others.map(({ name }) => ratioCell(ratiosOf(own, turnsOf(name), 'perSecond'))),
       ];
     });
   return markdownTable(
-    [
-      'workload',
-      'callers',
-      'calls/s', 'p99, ms',
-      ...others.map(({ title }) => `relative to ${title}`),
-    ],
+    ['workload', 'callers', 'calls/s', 'p99, ms', ...others.map(({ title }) => `relative to ${title}`)],
     rows,
   );
 }
@@ -102,10 +98,7 @@ function applicationTable(title: string, { results }: ApplicationReport): string
       spread(turns.map(({ serverMs, calls }) => serverMs / calls)),
     ];
   });
-  return markdownTable(
-    [title, 'calls/s', 'p99, ms', 'relative to serializable', 'server ms per call'],
-    rows,
-  );
+  return markdownTable([title, 'calls/s', 'p99, ms', 'relative to serializable', 'server ms per call'], rows);
 }
 
 function applicationText(title: string, report: ApplicationReport): string {

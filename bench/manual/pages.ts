@@ -24,10 +24,7 @@ export function render(table: Table, results: readonly Result[]): Rendered {
   const unsteady = results.flatMap(({ report }) => report.warmUps).filter(({ isSteady }) => !isSteady);
   const names = unsteady.map(({ name }) => name).join('; ');
   const warning = names === '' ? '' : `\n\nThese rates were not yet steady when their warm-up ended: ${names}.`;
-  return {
-    text: `${table.text(reports)}${warning}\n\n${captionOf(table, results)}`,
-    plot: table.plot?.(reports),
-  };
+  return { text: `${table.text(reports)}${warning}\n\n${captionOf(table, results)}`, plot: table.plot?.(reports) };
 }
 
 function splitAt(file: string, name: string): [before: string, marked: string, after: string] {

@@ -30,7 +30,8 @@ export function summaryOf(textOf: (table: string) => string): string {
   });
   const [committed] = rowsIn(textOf('order-entry'), 'PostgreSQL, read committed');
   const faults = rowsIn(textOf('failures')).map(
-    (cell) => `If ${cell('event').toLowerCase()}, the longest call takes ${cell('longest call, ms')} ms, and ${cell('failed calls')} calls fail.`,
+    (cell) =>
+      `If ${cell('event').toLowerCase()}, the longest call takes ${cell('longest call, ms')} ms, and ${cell('failed calls')} calls fail.`,
   );
   const notes = ['order-entry', 'read-mostly', 'stores', 'failures'].map((table) => {
     const found = textOf(table).match(/^Failed calls: .*?\)\.|^These rates .*|(?<=^<sub>).*?(?= with Node)/gm) ?? [];

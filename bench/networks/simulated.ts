@@ -54,7 +54,8 @@ export class SimulatedSites extends SimulatedCluster {
   #inject(fault: Fault): void {
     const [world, hosts] = [this.world, [...nodes, ...clients]];
     for (const a of hosts)
-      for (const b of hosts) world.network.link(a, b).latency.change(latency(distanceMs(this.#layout, fault, a, b) / 2, 0));
+      for (const b of hosts)
+        world.network.link(a, b).latency.change(latency(distanceMs(this.#layout, fault, a, b) / 2, 0));
     if (fault.disk !== undefined) world.host(fault.disk).disk.faults.delayMs = slowDiskMs;
     if (fault.down === undefined) return;
     world.onExit = () => {};

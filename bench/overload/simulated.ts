@@ -62,7 +62,8 @@ export async function inSimulation<T>(setup: Setup, measure: (subject: Simulated
   const { world, driver, ids } = cluster;
   await cluster.start(3_000);
   const floodClients: Database[] = [];
-  for (let i = 0; i <= clients; i++) floodClients.push(await world.settle(cluster.connect(`c${i}`, { timeoutMs }, setup.connect)));
+  for (let i = 0; i <= clients; i++)
+    floodClients.push(await world.settle(cluster.connect(`c${i}`, { timeoutMs }, setup.connect)));
   const lightClient = floodClients.pop() as Database;
   const operation = operationOf(setup, world);
   let calls = 0;

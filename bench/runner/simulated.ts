@@ -1,6 +1,6 @@
 /** Builds a cluster in virtual time. It has default settings, and none of the simulator's slow monitors. */
 import { connect, type ConnectOptions, type Database } from '../../client/index.ts';
-import { checkConfig, type Config } from '../../node/config.ts';
+import { checkConfig, type ClusterConfig } from '../../node/config.ts';
 import { Node } from '../../node/node.ts';
 import { Driver } from '../../node/testing/api/driver.ts';
 import { urlOf } from '../../node/testing/plan/shape.ts';
@@ -15,7 +15,7 @@ export const latency = (baseMs: number, jitterMs = baseMs): Latency => ({ baseMs
 interface Setup extends WorldOptions {
   /** Sections of the configuration. */
   readonly settings?: object;
-  readonly store?: Partial<Config['store']>;
+  readonly store?: Partial<ClusterConfig['store']>;
 }
 
 export class SimulatedCluster {

@@ -151,7 +151,8 @@ export class Activation {
 
   #warnOfCaughtCancellation(): void {
     const { cancellation, catchesCancellation } = this.#host.definition;
-    if (cancellation !== 'lasting' && catchesCancellation !== true) warn(this.#host, this.#log.consumer, caughtCancellationText);
+    if (cancellation !== 'lasting' && catchesCancellation !== true)
+      warn(this.#host, this.#log.consumer, caughtCancellationText);
   }
 
   /** Only a rejection would show whether this branch has a cleanup, but it would also run the branch's `catch` blocks. */

@@ -61,7 +61,8 @@ export class CountedCluster extends SimulatedCluster {
       await world.runFor(startsMs / nodes);
     }
     await world.runFor(1_000);
-    for (let i = 1; i <= clients; i++) cluster.clients.push(await world.settle(cluster.connect(`client${i}`, { nodes: [urlOf('n1')] })));
+    for (let i = 1; i <= clients; i++)
+      cluster.clients.push(await world.settle(cluster.connect(`client${i}`, { nodes: [urlOf('n1')] })));
     return cluster;
   }
 

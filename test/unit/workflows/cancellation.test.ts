@@ -186,7 +186,8 @@ it.each([
     await cancel();
     await sleep(1_000);
     expect(warn.mock.calls.map(([text]) => text)).toEqual(Array(count).fill(expect.stringContaining("'lasting'")));
-  }));
+  }),
+);
 
 it('passes a second cancellation to a child that waits in its cleanup', () =>
   withRun(async ({ launch, work, cancel, result, sleep }) => {
