@@ -11,6 +11,7 @@ import { saltPassword } from '../wire/auth/password.ts';
 import { stripFileArtifacts } from '../wire/auth/secret-text.ts';
 import { randomBytes, saltBytes, verifierOf } from '../wire/auth/scram.ts';
 import { changeAccess, readAccess, recordOf, type AccessChange } from './access-changes.ts';
+import { refuseLimitToTenant } from './tenant-roles.ts';
 
 export interface Role {
   /** The name by which users refer to the role. */
@@ -104,6 +105,7 @@ export class Access {
     };
     const [operate, admin] = [flag('operate', rights.operate), flag('admin', rights.admin)];
     const role = { name: nameOf('role', name), read: prefixes('read'), write: prefixes('write'), operate, admin };
+    if (operate || admin) await refuseLimitToTenant(this.#router, rights, options);
     return changeAccess(this.#router, (record) => ({ ...record, roles: replacing(record.roles, role) }), options);
   }
 

@@ -132,7 +132,7 @@ function within(wanted: readonly EncodedKey[], readable: readonly EncodedKey[]):
 }
 
 /** Older nodes do not tell a user's rights. The scan then fails unless the user may read all of it. */
-function rightsOf(
+export function rightsOf(
   router: Router,
   options: OperationOptions,
 ): Promise<{ readable: EncodedKey[]; tenantNames: Set<string> }> {

@@ -27,6 +27,7 @@ import type { Key } from '../../client/wire/messages/transaction.ts';
 import { parseBody } from '../commit/body.ts';
 import type { Rights } from './rights.ts';
 import {
+  mayChangeMarks,
   isStateOfOwnTenant,
   operationSubjects,
   ownsSpace,
@@ -199,7 +200,8 @@ export function isIndexCheck(message: Message): boolean {
  */
 function commit(message: Commit, { rights }: Principal, { partitionOf, spaceRules }: ClusterFacts): string | null {
   const { body, operations } = fieldsOf(message);
-  const { readKeys, writeKeys, ranges } = parseBody(body, partitionOf);
+  const parsed = parseBody(body, partitionOf);
+  const { readKeys, writeKeys, ranges } = parsed;
   const operands = operations === null ? [] : operationSubjects(operations);
   if (namesOf(message)['byHand'] === true && !rights.admin) return 'decide a transaction: that needs admin';
   return (
@@ -207,7 +209,10 @@ function commit(message: Commit, { rights }: Principal, { partitionOf, spaceRule
     lackIn(ranges, rights) ??
     lackOf('write', rights.mayWrite, writeKeys) ??
     lackOf('write', rights.mayWrite, operands) ??
-    lackOf('read', rights.mayRead, operands)
+    lackOf('read', rights.mayRead, operands) ??
+    (mayChangeMarks(parsed, operands, rights)
+      ? null
+      : 'lift the erasure of a tenant: that needs write of all tenants with its name')
   );
 }
 

@@ -7,7 +7,7 @@ import {
   spaceIdOfKey,
   type SpaceId,
 } from '../../client/formats/space-record.ts';
-import { prefixOfTenants, tenantIdOf } from '../../client/formats/tenant-keys.ts';
+import { isErasureKey, prefixOfTenants, tenantIdOf } from '../../client/formats/tenant-keys.ts';
 import { each } from '../../client/wire/messages/flat.ts';
 import {
   isGlobalOperation,
@@ -16,6 +16,8 @@ import {
   type Operations,
   type Value,
 } from '../../client/wire/messages/transaction.ts';
+import { hasExpiry } from '../../client/wire/values/expiry.ts';
+import type { ParsedBody } from '../commit/body.ts';
 import type { SpaceRules } from '../commit/space-rules.ts';
 import type { Rights } from './rights.ts';
 
@@ -46,4 +48,20 @@ export function operationSubjects(operations: Operations): Key[] {
   return [...each<[number, Key, Value, Value, Value]>(operations, operationStride)].map(([kind, key, operand]) =>
     isGlobalOperation(kind) && isIndexKey(key) ? (targetOf(operand) ?? key) : key,
   );
+}
+
+/**
+ * A tenant's role may erase it, by a commit that only sets the mark for good. Any other change of the mark needs rights on all
+ * tenants: it can remove the mark, and it exempts its commit from the erasure.
+ */
+export function mayChangeMarks(
+  { writeKeys, writeValues }: ParsedBody,
+  operands: readonly Key[],
+  rights: Rights,
+): boolean {
+  const [value = null] = writeValues;
+  if (writeKeys.length === 1 && operands.length === 0 && value !== null && !hasExpiry(value)) return true;
+  const isForbidden = (key: Key): boolean =>
+    isErasureKey(key) && !rights.mayWrite(prefixOfTenants(spaceIdOfKey(key) ?? ''));
+  return !writeKeys.some(isForbidden) && !operands.some(isForbidden);
 }

@@ -4,6 +4,7 @@ import { conflictsIn } from '../../../client/admin/status.ts';
 import { describeKey } from '../../../client/cli/output/key-meaning.ts';
 import { describeStatus } from '../../../client/cli/output/status-text.ts';
 import { tableRights } from '../../../client/cli/security/role.ts';
+import { tenantMark } from '../../../client/formats/tenant-keys.ts';
 import { featurePrefix, queue, tenant } from '../../../client/index.ts';
 import { featureFamily } from '../../../client/keys/feature-keys.ts';
 import { readRecord } from '../../../client/schemas/records.ts';
@@ -159,6 +160,37 @@ it('a tenant’s role is denied all that spans tenants', () =>
       expect(await failureOf(call()), `${i}: ${call}`).toMatchObject({ code: 'not-allowed' });
   }));
 
+it('a tenant’s role cannot lift its erasure', () =>
+  simulate(options, async ({ db, cluster }) => {
+    await prepare(db);
+    await db.erase(org('acme'));
+    const [ann, mark] = [await cluster.connect({ user: 'ann' }), [['org', 'acme'], tenantMark]];
+    for (const call of [
+      () => ann.delete(mark),
+      () => ann.deleteAll([['org', 'acme']], { everything: true }),
+      () => ann.set(mark, true, { expireInMs: 1 }),
+      () => ann.add(mark, 1),
+      () => ann.transaction((tx) => [mark, counter.in('acme')(1)].forEach((key) => tx.set(key, 1))),
+    ])
+      await expect(call()).rejects.toThrow('may not lift the erasure');
+    expect(await failureOf(ann.set(own(1), {}))).toMatchObject({ code: 'tenant-erased' });
+  }));
+
+it('a role for one tenant cannot have operate, unlike one for a family or for all tenants', () =>
+  simulate(options, async ({ db }) => {
+    await prepare(db);
+    const unused = tenant('shop');
+    for (const prefix of [org('acme'), [['org', 'acme'], 'user'], unused(1), unused.space('item').in(1)()])
+      for (const role of [
+        { read: [prefix], operate: true },
+        { write: [prefix], admin: true },
+      ])
+        await expect(db.access.setRole('new', role)).rejects.toThrow('limited to the tenant');
+    await db.access.setRole('new', { read: [[['cart', 'bob']]], operate: true });
+    for (const all of [[], [['org']]])
+      await db.access.setRole('new', { read: [all], write: [org('acme')], operate: true });
+  }));
+
 it('the role of a service for all tenants creates, migrates and erases them', () => {
   const all = [['org'], [['org']], featurePrefix('index', 'org/user')];
   return simulate(
@@ -172,6 +204,7 @@ it('the role of a service for all tenants creates, migrates and erases them', ()
         dropped: ['mail', 'team'],
       });
       expect(await db.erase(org('acme'))).toBe(1);
+      expect(await db.deleteAll([['org', 'acme']], { everything: true })).toBe(1);
     },
   );
 });
