@@ -100,9 +100,9 @@ export class RawCluster {
     return randomHex(this.#router.environment, 4);
   }
 
-  /** Returns the cluster's name, timeline ID and current timestamp. */
-  async origin(): Promise<{ cluster: string; line: string; at: Version }> {
-    const { line, at } = await this.#pager(allKeys, present, 0).next(0);
+  /** Returns the cluster's name, timeline ID and current timestamp. Only the replicas of `within` need to be up. */
+  async origin(within: Bounds = allKeys): Promise<{ cluster: string; line: string; at: Version }> {
+    const { line, at } = await this.#pager(within, present, 0).next(0);
     return { cluster: this.name, line, at };
   }
 

@@ -51,6 +51,13 @@ export class EncryptedFolder implements Folder {
     return new EncryptedFolder(inner, { ...keys, hasSeenKeyring: false });
   }
 
+  /** For temporary files, with a key that is never stored. */
+  static scratchIn(inner: Folder, randomBytes: RandomBytes): Folder {
+    const scratchCipher = new Cipher([randomBytes(keyBytes)], randomBytes);
+    const masterKeys = (): Promise<undefined> => Promise.resolve(undefined);
+    return new EncryptedFolder(inner, { masterKeys, encrypts: true, randomBytes, hasSeenKeyring: true, scratchCipher });
+  }
+
   private constructor(inner: Folder, context: Context) {
     this.path = inner.path;
     this.isRemote = inner.isRemote === true;
@@ -140,9 +147,7 @@ export class EncryptedFolder implements Folder {
 
   scratch(): Folder {
     const { hasSeenKeyring, randomBytes } = this.#context;
-    if (!hasSeenKeyring) return this.#inner.scratch();
-    const scratchCipher = new Cipher([randomBytes(keyBytes)], randomBytes);
-    return new EncryptedFolder(this.#inner.scratch(), { ...this.#context, scratchCipher });
+    return hasSeenKeyring ? EncryptedFolder.scratchIn(this.#inner.scratch(), randomBytes) : this.#inner.scratch();
   }
 
   /** Whether the backup here, finished or not, is encrypted if and only if new ones are. Needs no key. */

@@ -26,7 +26,7 @@ export function boundsOf(options: RangeOptions, definitions: Definitions | undef
 }
 
 /** The whole family, with its index entries and its erasure mark. */
-export function boundsOfTenant({ tenant }: RangeOptions): Bounds | undefined {
+export function boundsOfTenant({ tenant }: Pick<RangeOptions, 'tenant'>): Bounds | undefined {
   return tenant && select([tenant[0]], 1).range;
 }
 

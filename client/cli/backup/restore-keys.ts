@@ -31,7 +31,7 @@ import { atOption, runOption, boundsOf, boundsOfTenant, rowsOfAll } from './argu
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
 import { endpointOption, targetAt } from './location.ts';
 import { pauseWork, workIn } from './pause-keys.ts';
-import { checkChanges, erasureOf, skippedNote, withoutErased } from './restore-tenants.ts';
+import { checkChanges, erasureOf, needsCheck, skippedNote, withoutErased } from './restore-tenants.ts';
 import { tableBoundsOf } from './table-bounds.ts';
 
 interface Options extends ConnectionOptions, DefinitionsOptions, RangeOptions {
@@ -176,7 +176,12 @@ function fromHistory(job: Job): Promise<Tally> {
 async function fromBackup(backup: Backup, job: Job): Promise<Tally> {
   const { cluster, options } = job;
   if (options.otherCluster !== true)
-    checkOrigin(backup.folder, backup.manifest, await cluster.origin(), 'To use it anyway, add --other-cluster');
+    checkOrigin(
+      backup.folder,
+      backup.manifest,
+      await cluster.origin(boundsOfTenant(options)),
+      'To use it anyway, add --other-cluster',
+    );
   return restoreRows(backup, backup.manifest.instant, job);
 }
 
@@ -214,10 +219,10 @@ async function restoreRows(
   };
   const erasure = options.tenant && (await erasureOf(options.tenant, source, now));
   const listed = dryRun && (await reconcile(cluster, pairs(), { now: now.at, repairs: [], onKey, onProgress }));
-  const { changes, hasHandovers } =
-    defined !== undefined && defined.definitions.tenants.size > 0
-      ? await checkChanges(pairs(), { db, cluster, source, defined, show, now: now.at, repairs })
-      : { changes: 0, hasHandovers: false };
+  const { changes, needsDeletions } =
+    defined !== undefined && needsCheck(defined)
+      ? await checkChanges(pairs(), { db, cluster, defined, show, now: now.at, repairs })
+      : { changes: 0, needsDeletions: false };
   if (listed) {
     if (erasure !== undefined && listed.missing > 0) note('The tenant is erased, and a real run lifts the erasure.');
     return listed;
@@ -239,7 +244,7 @@ async function restoreRows(
     const write = (some: readonly Comparison[]): Promise<Tally> =>
       reconcile(cluster, pairs(), { now: now.at, repairs: some, onKey, onProgress, writeBatch: defined?.writeBatch });
     // Any number of rows may have been created again under other keys, with the same unique values.
-    const deletions = hasHandovers && deleteNew ? await write(['extra']) : undefined;
+    const deletions = needsDeletions ? await write(['extra']) : undefined;
     const tally = await write(deletions === undefined ? repairs : repairs.filter((each) => each !== 'extra'));
     return { ...tally, overtaken: tally.overtaken + (deletions?.overtaken ?? 0) + ((await defined?.finish()) ?? 0) };
   } catch (error) {

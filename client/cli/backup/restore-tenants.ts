@@ -1,6 +1,9 @@
 /** What `dtp restore-keys` does for tenants: it checks all changes before the first write, and respects or lifts erasures. */
+import { randomBytes } from 'node:crypto';
 import type { Backup } from '../../backup/backup.ts';
 import type { RawCluster, RawSnapshot } from '../../backup/cluster.ts';
+import { DiskFolder } from '../../backup/disk-folder.ts';
+import { EncryptedFolder } from '../../backup/encrypted-folder.ts';
 import { reconcile, type ReconcileOptions } from '../../backup/restore/reconcile.ts';
 import { keyOf, type Pair, type Row, type Rows } from '../../backup/rows.ts';
 import { erasureKeyOf, isErasureKey } from '../../formats/tenant-keys.ts';
@@ -15,6 +18,7 @@ import { InputError } from '../exit-codes.ts';
 import type { DefinedRows } from '../interchange/defined-rows.ts';
 import { UniqueValues } from '../interchange/unique-values.ts';
 import type { Show } from '../output/progress.ts';
+import { makeScratch } from './files.ts';
 
 type Pairs = AsyncIterable<readonly Pair[]>;
 
@@ -69,24 +73,26 @@ async function firstOf(batches: Rows): Promise<Row | undefined> {
 interface Check extends Pick<ReconcileOptions, 'now' | 'repairs'> {
   readonly db: Database;
   readonly cluster: RawCluster;
-  readonly source: Backup | RawSnapshot;
   readonly defined: DefinedRows;
   readonly show: Show;
 }
 
+export const needsCheck = ({ definitions: { tenants, spaces } }: DefinedRows): boolean =>
+  tenants.size > 0 || [...spaces.values()].some(({ indexes }) => indexes.some(({ isUnique }) => isUnique));
+
 /** Rejects if a row lacks its definition, does not fit its schema, or needs a unique value that is taken. */
-export async function checkChanges(pairs: Pairs, check: Check): Promise<{ changes: number; hasHandovers: boolean }> {
-  const { db, cluster, source, defined, show, now, repairs } = check;
-  const advice = `Change the row that has the value${repairs.length < 3 ? ', or restore it too with --overwrite --delete-new' : ''}.`;
+export async function checkChanges(pairs: Pairs, check: Check): Promise<{ changes: number; needsDeletions: boolean }> {
+  const { db, cluster, defined, show, now, repairs } = check;
+  const ifTaken = `Change the row that has the value${repairs.length < 3 ? ', or restore it too with --overwrite --delete-new' : ''}.`;
   const unique = new UniqueValues(defined, {
     nameOf: ({ row }) => formatKey(decodeKey(row)),
-    refusal: ({ row }, problem) =>
+    refusal: ({ row }, problem, advice = ifTaken) =>
       new InputError(
         `${formatKey(decodeKey(row))} cannot be restored, and nothing was written. ${problem}. ${advice}`,
         'refused',
       ),
-    // That of an encrypted backup is encrypted too.
-    scratch: 'folder' in source ? () => source.folder.scratch() : undefined,
+    // The database or the backup may be encrypted.
+    scratch: () => EncryptedFolder.scratchIn(new DiskFolder(makeScratch('dtp-restore-'), false), randomBytes),
   });
   const spaces = new BypassedIndexes([], defined.definitions);
   const batch: Pair[] = [];
@@ -105,5 +111,5 @@ export async function checkChanges(pairs: Pairs, check: Check): Promise<{ change
   });
   await spaces.refuseVersionsInForce(cluster.calls.router);
   await unique.check(db, cluster);
-  return { changes: repairs.reduce((sum, each) => sum + tally[each], 0), hasHandovers: unique.hasHandovers };
+  return { changes: repairs.reduce((sum, each) => sum + tally[each], 0), needsDeletions: unique.needsDeletions };
 }

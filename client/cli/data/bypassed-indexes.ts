@@ -1,7 +1,7 @@
 /** Index functions exist only in the application. A command finds the indexes that its `--definitions` lack, and says so. */
 import { featurePrefix, type Database, type Key } from '../../index.ts';
 import { tenantSpaceNameOf, type Definitions } from '../../layers/definitions.ts';
-import { newestVersionOf, recordIfAny, requireWritable } from '../../layers/versions/newest-version.ts';
+import { newestVersionOf, recordForTools, requireWritable } from '../../layers/versions/newest-version.ts';
 import { routerOf } from '../../router-of.ts';
 import { InputError } from '../exit-codes.ts';
 import { escapeControls } from '../../text/escape-controls.ts';
@@ -37,7 +37,7 @@ export class BypassedIndexes {
   /** Nodes would refuse these writes too, but only after those to other spaces. */
   async refuseVersionsInForce(router: ReturnType<typeof routerOf>): Promise<void> {
     const check = async (space: string): Promise<void> => {
-      const record = await recordIfAny(router, space);
+      const record = await recordForTools(router, space);
       if (record?.isTenant === true || this.#definitions?.tenants.has(space) === true)
         for (const inTenants of this.#inTenants.get(space) ?? []) await check(this.#requireExported(inTenants));
       if (record === undefined || record.version === 0) return;

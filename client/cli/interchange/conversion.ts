@@ -5,7 +5,7 @@ import { setField, valueAt } from '../../keys/field-paths.ts';
 import { isPlainObject } from '../../keys/indexes.ts';
 import { schemaVersionFor, spaceOf } from '../../keys/space.ts';
 import { convertedOf, decodeOf, needsConversion, reencoded, stamped, strippedFieldsOf } from '../../keys/stored.ts';
-import { missingFunction, recordIfAny } from '../../layers/versions/newest-version.ts';
+import { missingFunction, recordForTools } from '../../layers/versions/newest-version.ts';
 import { routerOf } from '../../router-of.ts';
 import { withExpiryOf } from '../../wire/values/expiry.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
@@ -55,7 +55,7 @@ export class DeletedFunctions {
     const space = spaceOf(key);
     if (space === undefined || rowVersion >= schemaVersionFor(space).version) return;
     const { name } = space;
-    if (!this.#records.has(name)) this.#records.set(name, await recordIfAny(routerOf(this.#db), name));
+    if (!this.#records.has(name)) this.#records.set(name, await recordForTools(routerOf(this.#db), name));
     const record = this.#records.get(name);
     const missing = record && missingFunction(space, record, rowVersion);
     if (missing === undefined) return;

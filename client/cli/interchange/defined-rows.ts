@@ -19,8 +19,6 @@ import { schemaVersionOf } from '../../wire/values/schema-version.ts';
 import { InputError } from '../exit-codes.ts';
 import { DeletedFunctions, inCurrentVersion } from './conversion.ts';
 
-/** Bounds the memory of the rows that wait for a unique value. */
-const postponedMax = 1_000;
 /** A few rows with many entries must not slow down all others. */
 const stepRowsMin = 100;
 
@@ -29,8 +27,9 @@ export class DefinedRows {
   readonly deletedFunctions: DeletedFunctions;
   readonly #db: Database;
   readonly #cluster: RawCluster;
-  /** Each needs a unique value that a later row may give up. */
-  readonly #postponed: Put[] = [];
+  /** The rows that `finish` writes, each with its write once a batch has brought it. */
+  #postponed = new Map<EncodedKey, Put | undefined>();
+  #groups: readonly (readonly EncodedKey[])[] = [];
   /** Index entries count for the limits of a transaction, and a step that exceeds them wastes its reads. */
   #stepRows = Infinity;
 
@@ -88,14 +87,22 @@ export class DefinedRows {
     }
   }
 
+  /** Leaves these rows to `finish`, which writes the groups in order, and each of them atomically. */
+  postpone(groups: readonly (readonly EncodedKey[])[]): void {
+    this.#groups = groups;
+    this.#postponed = new Map(groups.flat().map((key) => [key, undefined]));
+  }
+
   /** Resolves to the number of rows that another client has changed first. Call `finish` after the last batch. */
-  readonly writeBatch = async (puts: readonly Put[], stepRows = this.#stepRows): Promise<number> => {
+  readonly writeBatch = async (puts: readonly Put[]): Promise<number> => {
     const [defined, others]: [Put[], Put[]] = [[], []];
     for (const put of puts) {
       const key = this.keyOf(put.key);
       if (spaceOf(key) === undefined) others.push(put);
       else defined.push({ ...put, value: put.value && inCurrentVersion(key, put.value) });
     }
+    for (const put of defined) if (this.#postponed.has(put.key)) this.#postponed.set(put.key, put);
+    const due = defined.filter(({ key }) => !this.#postponed.has(key));
     let overtaken = others.length === 0 ? 0 : await writeAsTheyAre(this.#cluster, others);
     const step = async (some: readonly Put[]): Promise<void> => {
       try {
@@ -103,25 +110,21 @@ export class DefinedRows {
       } catch (error) {
         if (error instanceof DtpError && error.code === 'transaction-too-large')
           this.#stepRows = Math.min(this.#stepRows, Math.ceil(some.length / 2));
-        if (!isViolation(error) || some.length > 1) throw error;
-        if (this.#postponed.push(...some) > postponedMax) stopped(error);
+        stopped(error);
       }
     };
-    for (const some of inSlices(defined, Math.max(stepRowsMin, stepRows)))
-      await inHalves(some, step, ['transaction-too-large', 'unique-violation']);
+    for (const some of inSlices(due, Math.max(stepRowsMin, this.#stepRows)))
+      await inHalves(some, step, ['transaction-too-large']);
     return overtaken;
   };
 
-  /** Writes the postponed rows: together, because they may swap values, or else in any order that succeeds. */
+  /** Writes the postponed rows, and resolves like `writeBatch`. */
   async finish(): Promise<number> {
     let overtaken = 0;
-    while (this.#postponed.length > 0) {
-      const puts = this.#postponed.splice(0).reverse();
-      overtaken += await this.writeBatch(puts, puts.length);
-      // Without progress, this reports the violation.
-      if (this.#postponed.length === puts.length)
-        overtaken += await this.#commit(this.#postponed.splice(0, 1)).catch(stopped);
-    }
+    const step = async (groups: readonly (readonly EncodedKey[])[]): Promise<void> => {
+      overtaken += await this.#commit(groups.flat().flatMap((key) => this.#postponed.get(key) ?? [])).catch(stopped);
+    };
+    for (const some of inSlices(this.#groups, stepRowsMin)) await inHalves(some, step, ['transaction-too-large']);
     return overtaken;
   }
 
@@ -147,11 +150,7 @@ function isUnchanged([wanted, found]: Pair): boolean {
 }
 
 function stopped(error: unknown): never {
-  if (!isViolation(error)) throw error;
+  if (!(error instanceof DtpError) || error.code !== 'unique-violation') throw error;
   const advice = 'Other keys may have been written. Correct one of the two rows, and run the command again.';
   throw new InputError(`${error.message} ${advice}`, 'unknown');
-}
-
-function isViolation(error: unknown): error is DtpError {
-  return error instanceof DtpError && error.code === 'unique-violation';
 }

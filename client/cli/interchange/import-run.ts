@@ -10,6 +10,7 @@ import { decodeKey } from '../../keys/keys.ts';
 import type { Definitions } from '../../layers/definitions.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
 import { levelOfSchemaVersions } from '../../wire/messages/space-messages.ts';
+import { boundsOfTenant } from '../backup/arguments.ts';
 import { counted, partlyDone, withCluster } from '../backup/bulk.ts';
 import { DiskFolder, fileFault } from '../../backup/disk-folder.ts';
 import { makeScratch, writeAtomically } from '../backup/files.ts';
@@ -219,13 +220,16 @@ async function write(
   defined: DefinedRows | undefined,
 ): Promise<Tally> {
   const { dryRun = false, overwrite = false, keepExisting = false } = options;
-  const { at: now } = await cluster.origin();
+  const { at: now } = await cluster.origin(boundsOfTenant(options));
   const unique =
     defined &&
     new UniqueValues(defined, {
       nameOf: ({ version }) => `line ${version}`,
-      refusal: ({ version }, problem) =>
-        new InputError(`${content.name}, line ${version}: ${problem}; nothing was written.`, 'refused'),
+      refusal: ({ version }, problem, advice = '') =>
+        new InputError(
+          `${content.name}, line ${version}: ${problem}; nothing was written. ${advice}`.trimEnd(),
+          'refused',
+        ),
     });
   const changes: Pair[] = [];
   const pass = async (what: string, how: Pick<ReconcileOptions, 'repairs' | 'onKey'>): Promise<Tally> => {

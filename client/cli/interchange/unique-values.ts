@@ -2,7 +2,7 @@
 import type { RawCluster } from '../../backup/cluster.ts';
 import { DiskFolder } from '../../backup/disk-folder.ts';
 import type { Folder } from '../../backup/folder.ts';
-import { isSameValue, join, type Pair, type Row } from '../../backup/rows.ts';
+import { join, keyOf, type Pair, type Row } from '../../backup/rows.ts';
 import { Sorter } from '../../backup/restore/sorter.ts';
 import { isIndexKey, spaceIdOf } from '../../formats/space-record.ts';
 import { indexNameOf } from '../../formats/tenant-keys.ts';
@@ -15,30 +15,33 @@ import { knownEntriesOf, uniqueViolation, type Entries } from '../../layers/inde
 import { firstTaken } from '../../layers/tenants/taken-values.ts';
 import { makeScratch } from '../backup/files.ts';
 import type { DefinedRows } from './defined-rows.ts';
+import { Handovers, type Taker } from './handovers.ts';
 
 /** A row that needs an entry of a unique index. */
-export interface Claim {
+export interface Claim extends Taker {
   readonly entry: EncodedKey;
   readonly index: Index;
-  readonly row: EncodedKey;
   /** Of the row in its source. For a file, that is the line. */
   readonly version: number;
 }
 
 export interface Source {
   nameOf(claim: Claim): string;
-  refusal(claim: Claim, problem: string): Error;
+  refusal(claim: Claim, problem: string, advice?: string): Error;
   readonly scratch?: (() => Folder) | undefined;
 }
 
+/** For the version of a key that is read, an expiry, and the lengths. */
+const keyOverheadBytes = 32;
+
 export class UniqueValues {
-  /** After `check`: a row takes a value that another row has to give up first. */
-  hasHandovers = false;
+  /** After `check`: a row takes the value of one that is deleted, so the deletions must come first. */
+  needsDeletions = false;
   readonly #rows: DefinedRows;
   readonly #source: Source;
-  /** By index entry: the version and the key of the row that takes it. */
+  /** By index entry: the version, the cost and the key of the row that takes it. */
   readonly #taken: Sorter;
-  /** The entries of the rows that are overwritten or deleted. */
+  /** The entries of the rows that are overwritten, or deleted with a cost of 0. */
   readonly #released: Sorter;
 
   constructor(rows: DefinedRows, source: Source) {
@@ -57,15 +60,24 @@ export class UniqueValues {
 
   /** `pairs` are the rows that will be written, each with the row that it replaces. */
   async add(pairs: readonly Pair[]): Promise<void> {
-    await this.#taken.add(pairs.flatMap(([wanted]) => this.#claimsOf(wanted)));
-    await this.#released.add(pairs.flatMap(([, found]) => this.#claimsOf(found)));
+    const claims = pairs.map((pair) => this.#claimsOf(pair));
+    await this.#taken.add(claims.flatMap(({ taken }) => taken));
+    await this.#released.add(claims.flatMap(({ released }) => released));
   }
 
+  /** Also postpones the writes that need a value of another row, or refuses them if no order of transactions can succeed. */
   async check(db: Database, cluster: RawCluster): Promise<void> {
+    const handovers = new Handovers<Claim>((claim, problem) =>
+      this.#source.refusal(
+        claim,
+        problem,
+        'Delete the rows that are to be overwritten in that space, and run the command again.',
+      ),
+    );
     for await (const pairs of join(this.#taken.sorted(), this.#released.sorted())) {
       const [global, others]: [Claim[], Row[]] = [[], []];
       for (const [taken, released] of pairs) {
-        this.hasHandovers ||= taken !== undefined && released !== undefined && !isSameValue(taken, released);
+        if (taken !== undefined && released !== undefined) this.#handOver(handovers, taken, released);
         if (taken === undefined || released !== undefined) continue;
         const claim = this.#decode(taken);
         if (claim.index.isGlobal && isIndexKey(claim.entry)) global.push(claim);
@@ -77,6 +89,13 @@ export class UniqueValues {
         for (const [taken, stored] of entries)
           if (stored !== undefined) await this.#checkHolder(cluster, this.#decode(taken as Row), stored);
     }
+    this.#rows.postpone(handovers.groups());
+  }
+
+  #handOver(handovers: Handovers<Claim>, taken: Row, released: Row): void {
+    const giver = takerIn(released);
+    if (giver.keys === 0) this.needsDeletions = true;
+    else if (giver.row !== takerIn(taken).row) handovers.add(this.#decode(taken), giver.row);
   }
 
   async #checkHolder(cluster: RawCluster, claim: Claim, stored: Row): Promise<void> {
@@ -93,21 +112,36 @@ export class UniqueValues {
     throw this.#source.refusal(claim, message.replace(/\.$/, ''));
   }
 
-  #claimsOf(row: Row | undefined): Row[] {
-    if (row === undefined) return [];
-    return [...this.#entriesOf(row.key, row.value)]
-      .filter(([, { index }]) => index.isUnique)
-      .map(([key]) => ({ key, version: row.version, value: Buffer.from(row.key, 'latin1') }));
+  #claimsOf(pair: Pair): { taken: Row[]; released: Row[] } {
+    const [row, [wanted, found]] = [keyOf(pair), pair];
+    const [after, before] = [this.#entriesOf(row, wanted?.value ?? null), this.#entriesOf(row, found?.value ?? null)];
+    const keys = wanted === undefined ? [] : [...new Set([row, ...after.keys(), ...before.keys()])];
+    // A key may be both read and written, and the value of an entry is the key of its row.
+    const bytes = keys.reduce(
+      (sum, { length }) => sum + 2 * length + row.length + keyOverheadBytes,
+      wanted?.value?.length ?? 0,
+    );
+    const value = Buffer.from(`${keys.length} ${bytes} ${row}`, 'latin1');
+    const claims = (entries: Entries, version = 0): Row[] =>
+      [...entries].filter(([, { index }]) => index.isUnique).map(([key]) => ({ key, version, value }));
+    return { taken: claims(after, wanted?.version), released: claims(before, found?.version) };
   }
 
-  readonly #decode = ({ key: entry, version, value }: Row): Claim => {
-    const row = Buffer.from(value as Uint8Array).toString('latin1');
+  readonly #decode = (claim: Row): Claim => {
+    const [{ key: entry, version }, { row, keys, bytes }] = [claim, takerIn(claim)];
     const index = spaceOf(this.#rows.keyOf(row))?.indexes.find(({ name }) => spaceIdOf(name) === indexNameOf(entry));
-    return { entry, index: index as Index, row, version };
+    return { entry, index: index as Index, row, keys, bytes, version };
   };
 
   #entriesOf(row: EncodedKey, value: Row['value']): Entries {
     const space = spaceOf(this.#rows.keyOf(row));
     return space?.indexes.some(({ isUnique }) => isUnique) === true ? knownEntriesOf(space, row, value) : new Map();
   }
+}
+
+function takerIn({ value }: Row): Taker {
+  const [keys, bytes, ...row] = Buffer.from(value as Uint8Array)
+    .toString('latin1')
+    .split(' ');
+  return { keys: Number(keys), bytes: Number(bytes), row: row.join(' ') };
 }

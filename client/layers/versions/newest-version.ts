@@ -18,6 +18,17 @@ export function recordIfAny(router: Router, space: string): Promise<SpaceRecord 
   });
 }
 
+/** Like `recordIfAny`, but the record of tenants or of their spaces needs no particular replica group. */
+export async function recordForTools(router: Router, space: string): Promise<SpaceRecord | undefined> {
+  try {
+    const { record } = await readCopy(router, space);
+    return record.isTenant === true || record.isOfTenant === true ? record : await readRecord(router, space);
+  } catch (error) {
+    if (meansNoRecord(error)) return undefined;
+    throw error;
+  }
+}
+
 /** Any replica group can answer, so the tools of a tenant work while other groups are down. */
 export async function isNameOfTenants(
   router: Router,
@@ -41,7 +52,7 @@ export async function recordNameOf(router: Router, key: Key): Promise<string | u
 
 /** The highest schema version that is in force or in a row; 0 for a space without versions. */
 export async function newestVersionOf(router: Router, space: string): Promise<number> {
-  const { version = 0, newestRow = 1 } = (await recordIfAny(router, space)) ?? {};
+  const { version = 0, newestRow = 1 } = (await recordForTools(router, space)) ?? {};
   return Math.max(version, newestRow > 1 ? newestRow : 0);
 }
 

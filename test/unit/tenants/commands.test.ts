@@ -177,15 +177,40 @@ it.each(['history', 'backup'])('restores a tenant from the %s, unless a unique v
 it('restores rows that were created again under other keys', async () => {
   const { db, org, user, defined, moment, content } = await service();
   const create = (first) =>
-    db.setMany(Array.from({ length: 1_200 }, (_, i) => [user.in('acme')(first + i), { mail: `m${i}`, desk: i + 2 }]));
+    db.setMany(Array.from({ length: 400 }, (_, i) => [user.in('acme')(first + i), { mail: `m${i}`, desk: i + 2 }]));
   await create(2);
   const [at, before] = [await moment(), await content()];
   await db.deleteAll(org('acme'));
   await create(5_000);
   expect(await defined('restore-keys', ...acme, ...at, ...exactly)).toMatchObject(
-    prints('1202 keys put back; 1200 deleted.'),
+    prints('402 keys put back; 400 deleted.'),
   );
   expect(JSON.stringify(await content())).toBe(JSON.stringify(before));
+});
+
+it('restores rows that have exchanged unique values, or refuses before it writes', async () => {
+  const { db, org, user, defined, moment, content } = await service();
+  const fill = async (valueOf) => {
+    await db.deleteAll(org('acme'));
+    await db.setMany(
+      Array.from({ length: 1_300 }, (_, i) => [user.in('acme')(i), { mail: `m${valueOf(i)}`, desk: i }]),
+    );
+  };
+  await fill((i) => i);
+  const [at, before] = [await moment(), JSON.stringify(await content())];
+  // A cycle that just fits a transaction, a chain, and distant pairs.
+  await fill((i) => (i < 224 ? (i + 1) % 224 : i === 224 ? -1 : i < 600 ? i - 1 : 1_899 - i));
+  expect(await defined('restore-keys', ...acme, ...at, ...exactly)).toMatchObject(prints('1300 overwritten.'));
+  expect(JSON.stringify(await content())).toBe(before);
+
+  await db.transaction((tx) => {
+    for (let i = 0; i < 225; i++) tx.set(user.in('acme')(i), { mail: `m${(i + 1) % 225}`, desk: i });
+    tx.delete(user.in('acme')(300));
+  });
+  expect(await defined('restore-keys', ...acme, ...at, ...exactly)).toMatchObject(
+    says(5, '225 rows exchange unique values'),
+  );
+  expect(await db.has(user.in('acme')(300))).toBe(false);
 });
 
 it('only a restore of the tenant that succeeds lifts its erasure', async () => {
