@@ -139,7 +139,14 @@ export function* unevenShares(
     .map(({ id, weight }) => ({ id, weight, held: groups.shareOf(id) }))
     .filter(({ held }) => held > 0);
   const total = (field: 'held' | 'weight'): number => holders.reduce((sum, each) => sum + each[field], 0);
-  const perWeight = total('held') / total('weight');
+  let [heldLeft, weightLeft] = [total('held'), total('weight')];
+  // A heavy member holds each partition only once, so the others have the rest of its part.
+  for (const { weight } of holders.toSorted((a, b) => b.weight - a.weight)) {
+    if (weight * heldLeft <= groups.view.partitions * weightLeft) break;
+    heldLeft -= groups.view.partitions;
+    weightLeft -= weight;
+  }
+  const perWeight = heldLeft / weightLeft;
   const details = holders.flatMap(({ id, weight, held }) => {
     const fair = Math.ceil(weight * perWeight);
     const factor = (held / fair).toFixed(1);

@@ -94,6 +94,8 @@ it('growth raises no warning about shares, but an evacuation does', () => {
     view = after({ view, ...planFor(view, { join: [inZone(at)] }) });
     expect(warnings(view)).toEqual([]);
   }
+  view = cluster([1, 1, 1]);
+  expect(warnings(after({ view, ...planFor(view, { join: [{ ...node('large', 'large'), weight: 4 }] }) }))).toEqual([]);
   expect(warnings(cluster([1, 3, 3]), { moves: { left: 5 } })).toEqual([]);
   expect(warnings(zoned(5), { evacuated: ['n6'] })).toHaveLength(1);
 });
