@@ -282,10 +282,10 @@ const failureAt = ({ id, directory, listenAt }: Place, damage?: DamageHandler) =
   return end(ending, `node ${id} did not start: ${words}`);
 };
 
-/** A node with data only warns. Its load may fit the limit, and a refusal would turn an upgrade into an outage. */
+/** By default, and with data, a node only warns. Its load may fit the limit, and a refusal would turn an upgrade into an outage. */
 function requireMemory({ id, directory }: Place): void {
-  const fault = hasData(directory) ? null : memoryFault(memoryLimitBytes());
-  if (fault !== null) end('configuration', `node ${id} did not start: ${fault}`);
+  const fault = process.env['DTP_REQUIRE_MEMORY'] !== '1' || hasData(directory) ? null : memoryFault(memoryLimitBytes());
+  if (fault !== null) end('configuration', `node ${id} did not start: ${fault} To start anyway, set DTP_REQUIRE_MEMORY=0.`);
 }
 
 /** Tries the address, and takes the data directory. */

@@ -339,7 +339,7 @@ export class Node {
       misses: (observer, node) => peers.records.get(observer)?.condition.complaints.get(node)?.fault === 'unreachable',
     });
     this.#readiness = readiness;
-    const objection = (): string | null => (this.#handover === null ? readiness.objection : 'it is stopping');
+    const objection = (majority = false): string | null => (this.#handover === null ? readiness.objection(majority) : 'it is stopping');
     const scrape = (request: WebRequest): WebAnswer => this.#part.metrics.scrape(request, this.#config, objection() === null);
     const audited = <A extends WebAnswer | null>(page: string, request: Pick<WebRequest, 'channel' | 'authorization'>, response: A): A => {
       this.#part.auditLog.logins?.http(page, request, response);

@@ -11,11 +11,11 @@ const methods = ['GET', 'HEAD'];
 /** `notReady` returns why the node is not ready, or null. The reason is withheld where logins are required. */
 export function answer(
   request: WebRequest,
-  notReady: () => string | null,
+  notReady: (needsMajority: boolean) => string | null,
   login: LoginMode = 'none',
   scrape?: (request: WebRequest) => WebAnswer,
 ): WebAnswer {
-  const { method, path, origin } = request;
+  const { method, path, query, origin } = request;
   if (origin !== undefined) return { status: 403, text: 'requests from web pages are not allowed' };
   const page = path === '/metrics' && scrape ? () => scrape(request) : pages.get(path);
   if (page === undefined)
@@ -23,8 +23,9 @@ export function answer(
       status: 404,
       text: `available paths: ${[...pages.keys()].join(', ')} and /metrics; clients and nodes connect by WebSocket`,
     };
-  if (methods.includes(method))
-    return page(login === 'required' ? () => notReady() && 'dtp status shows why' : notReady);
+  // Older nodes ignore a query, so one probe serves both releases during an upgrade.
+  const why = (): string | null => notReady(new URLSearchParams(query).has('majority'));
+  if (methods.includes(method)) return page(login === 'required' ? () => why() && 'dtp status shows why' : why);
   return { status: 405, text: `allowed methods: ${methods.join(' and ')}`, headers: { Allow: methods.join(', ') } };
 }
 

@@ -98,6 +98,7 @@ export interface WebRequest {
   readonly method: string;
   /** Without the query. */
   readonly path: string;
+  readonly query?: string | undefined;
   /** The site whose page asks; undefined if it is no page. */
   readonly origin: string | undefined;
   readonly authorization?: string | undefined;

@@ -63,7 +63,7 @@ export const compose: ContainerTarget = {
       files: [
         { name: 'compose.yaml', content: yamlText(comment, project) },
         { name: 'update.sh', content: updateScript(nodes) },
-        ...imageFiles,
+        ...imageFiles(deployment.settings),
       ],
       steps: [
         'sh update.sh',

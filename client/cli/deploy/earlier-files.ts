@@ -44,6 +44,7 @@ const formerLines = [
   /: \S+\) exec dtp node --id "\$POD" --listen :\d+ \S+ \/data --json( --(processes|url|join|machine) \S+| --no-url-check)* ;;$/,
   /\.(test|exec\.command)\[\]: (node|-e|fetch\('http.*|Promise\.all\(\["http.*)$/,
   /\.livenessProbe\.failureThreshold: 6$/,
+  /\[node\]\.readinessProbe\.httpGet\.path: \/readyz$/,
   /\.ulimits\.nofile: 65536$/,
   /\.user: \$\{DTP_CONTAINER_USER:-\d+:\d+\}$/,
   /\.additional_contexts\.dtp-cluster: /,
@@ -53,7 +54,8 @@ const formerLines = [
 const laterLines = [
   /^ConfigMap\.|\[members\]|\.env\[DTP_|\.initialDelaySeconds:|\.labels\.dtp-cluster\./,
   /\.(image|user|dtp-cluster|test\[\]|exec\.command\[\]|livenessProbe\.failureThreshold): /,
-  /\[node\]\.command\[\]: /,
+  /\[node\]\.(command\[\]|readinessProbe\.httpGet\.path): /,
+  /^# With 1, a member|^ENV DTP_REQUIRE_MEMORY=/,
 ];
 
 /** Lines that 0.3.0 lacks too. */

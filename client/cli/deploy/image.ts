@@ -1,6 +1,8 @@
 /** The container image of Compose and Kubernetes. It is built from this installation, so it has the same version. */
 import path from 'node:path';
+import { memoryFault } from '../../../node/runtime/memory-limit.ts';
 import { InputError } from '../exit-codes.ts';
+import { bytesOf, type Settings } from './settings.ts';
 import { relativePath, type Deployment, type GeneratedFile } from './target.ts';
 
 /** The name of the build context that holds the installed package. */
@@ -9,7 +11,14 @@ export const packageContext = 'dtp-cluster';
 export const configFolder = '/etc/dtp';
 export const dataFolder = '/data';
 
-export const imageFiles: readonly GeneratedFile[] = [
+/** A container gets a new address when it is replaced, so its peers may be running although they have not connected. */
+export const readyPath = '/readyz?majority';
+
+/** Files of an earlier release may have brought a smaller limit, with which a member must still refill a lost volume. */
+const hasEnoughMemory = ({ memory }: Settings): boolean =>
+  memory === undefined || memoryFault(bytesOf(memory)) === null;
+
+export const imageFiles = (settings: Settings): GeneratedFile[] => [
   {
     name: 'Dockerfile',
     content: `# The build context "${packageContext}" is the folder of the installed package.
@@ -26,6 +35,8 @@ RUN ln -s /opt/dtp-cluster/dist/client/cli/main.js /usr/local/bin/dtp
 # Any user may run the node. It creates a private directory in here.
 RUN install -d -m 1777 ${dataFolder}
 WORKDIR ${configFolder}
+# With 1, a member without data refuses a memory limit that is too small.
+ENV DTP_REQUIRE_MEMORY=${Number(hasEnoughMemory(settings))}
 USER node
 ENTRYPOINT ["dtp"]
 `,
@@ -43,6 +54,6 @@ export function nameInFolder({ folder, file }: Deployment, absolute: string): st
 /** Succeeds if the nodes on all these ports are ready. Starting Node.js for that would take much of a small container's processor. */
 export function readyCommand(ports: readonly number[]): string[] {
   const ask = (port: number): string =>
-    `exec 3<>/dev/tcp/127.0.0.1/${port} && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && grep -q '^HTTP/1.1 200' <&3`;
+    `exec 3<>/dev/tcp/127.0.0.1/${port} && printf 'GET ${readyPath} HTTP/1.0\\r\\n\\r\\n' >&3 && grep -q '^HTTP/1.1 200' <&3`;
   return ['bash', '-c', ports.map(ask).join(' && ')];
 }

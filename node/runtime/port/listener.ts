@@ -137,7 +137,8 @@ const commonHeaders = {
 
 function respond(request: IncomingMessage, response: ServerResponse, port: PortOptions): void {
   const { method = '', url = '', headers: { origin, authorization } } = request;
-  const { status, text, headers }: WebAnswer = port.answer({ method, path: url.replace(/\?.*$/s, ''), origin, authorization });
+  const [path = '', query] = url.split('?');
+  const { status, text, headers }: WebAnswer = port.answer({ method, path, query, origin, authorization });
   const body = Buffer.from(`${text}\n`);
   response.writeHead(status, { ...commonHeaders, 'Content-Length': body.length, ...headers }).end(body);
 }

@@ -7,10 +7,13 @@ import { nodeProgram, useClusters } from '../harness.ts';
 const makeCluster = useClusters();
 
 /** Stops the node as soon as it has started. */
-async function start({ configFile }, mebibytes: number) {
+async function start({ configFile }, mebibytes: number, variables: object = { DTP_REQUIRE_MEMORY: '1' }) {
   const limit = `data:text/javascript,process.constrainedMemory = () => ${mebibytes * 2 ** 20}`;
   const words = ['--import', limit, nodeProgram, '--config', configFile, '--id', 'n1'];
-  const child = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
+  const child = spawn(process.execPath, words, {
+    env: { ...process.env, ...variables },
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+  });
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (output += text));
   child.on('message', ({ event }) => event === 'ready' && child.kill());
@@ -18,10 +21,11 @@ async function start({ configFile }, mebibytes: number) {
   return [code, output.includes('the memory limit is 256 MiB')];
 }
 
-it('a new member is refused, but one with data only warns', async () => {
+it('a member is refused only if it has no data, and the environment asks for that', async () => {
   const cluster = await makeCluster();
   expect(await start(cluster, 256)).toEqual([65, true]);
-  expect(await start(cluster, 384)).toEqual([0, false]);
+  expect(await start(await makeCluster(), 384)).toEqual([0, false]);
+  expect(await start(cluster, 256, {})).toEqual([0, true]);
   expect(await start(cluster, 256)).toEqual([0, true]);
 });
 

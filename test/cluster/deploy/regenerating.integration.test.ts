@@ -113,6 +113,16 @@ it.each([
   expect(larger.read(file)).toContain(`${next}.pem`);
 });
 
+it('regenerated files ask for a majority, and for enough memory unless 0.5.0 ran with less', async () => {
+  const { again, edit, read } = await generated('kubernetes', { isEarlier: true });
+  edit('cluster.yaml', /memory: \dGi/g, 'memory: 256Mi');
+  await again();
+  expect(read('cluster.yaml')).toContain('/readyz?majority');
+  expect(read('Dockerfile')).toContain('DTP_REQUIRE_MEMORY=0');
+  await again({ memory: '512Mi' });
+  expect(read('Dockerfile')).toContain('DTP_REQUIRE_MEMORY=1');
+});
+
 it('an image and a backup location stay text', async () => {
   const { again, read } = await generated('kubernetes', { backup: 's3://a/$(TMPDIR)' });
   expect(read('backup.yaml')).toContain('s3://a/$$(TMPDIR)');

@@ -63,7 +63,7 @@ describe('a node', () => {
       levels: world.levels,
       topology: world.topology,
     });
-    return { world, objection: () => readiness.objection };
+    return { world, objection: (needsMajority = true) => readiness.objection(needsMajority) };
   }
 
   it('is ready once it has been in sync with all others, and stays ready when they fail or return lagging', () => {

@@ -18,10 +18,10 @@ async function started(more = {}) {
     };
     return new Node(runtime, config, id);
   });
-  const readyAfter = async (ms: number) => {
+  const readyAfter = async (ms: number, query = 'majority') => {
     await world.runFor(ms);
     expect(cluster.failures).toEqual([]);
-    const isReady = (id: string) => pages.get(id)({ method: 'GET', path: '/readyz' }).status === 200;
+    const isReady = (id: string) => pages.get(id)({ method: 'GET', path: '/readyz', query }).status === 200;
     return [...cluster.nodes.keys()].filter(isReady).sort().join();
   };
   for (const id of cluster.ids) cluster.start(id);
@@ -68,6 +68,9 @@ it('a running node stays ready alone, and a stopped cluster becomes ready with a
   for (const id of ['n1', 'n2']) cluster.switchOff(id);
   expect(await readyAfter(3_000)).toBe('n3');
   cluster.crash('n3', 0);
+  // Without the query, a script can wait for each node before it starts the next.
+  expect(await readyAfter(2_000, '')).toBe('');
+  expect(await readyAfter(2_000, '')).toBe('n3');
   expect(await readyAfter(90_000)).toBe('');
   cluster.switchOn('n2');
   expect(await readyAfter(4_000)).toBe('n2,n3');

@@ -32,7 +32,7 @@ async function open(url: string, requestMsMax = 3_600_000): Promise<void> {
   const error = await new Promise<Error | undefined>((done) => {
     const counting = (asked: WebRequest) => {
       requests++;
-      return answer(asked, () => 'not yet');
+      return answer(asked, (needsMajority) => (needsMajority ? 'alone' : 'not yet'));
     };
     const options = { connectionsMax, requestMsMax, answer: counting };
     listener = listen(url, log, (connection) => accepted.push(connection), done, options);
@@ -64,6 +64,7 @@ it('answers probes, and closes their connection', async () => {
   expect(await exchange(head('HEAD /readyz HTTP/1.1'))).toMatch(
     /^HTTP\/1\.1 503 .*content-length: 19\r\n.*\r\n\r\n$/is,
   );
+  expect(await exchange(head('GET /readyz?majority HTTP/1.0'))).toMatch(/not ready: alone\n$/);
   expect(await exchange(head('GET /readyz HTTP/1.0'))).toMatch(/not ready: not yet\n$/);
 });
 

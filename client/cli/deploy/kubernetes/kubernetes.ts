@@ -85,7 +85,7 @@ export const kubernetes: ContainerTarget = {
         { name: 'update.sh', content: updateScript(name, namespace, login.join(''), processes) },
         { name: 'admin.sh', content: adminScript(name, namespace, config.tls !== undefined) },
         { name: 'idle.yaml', content: idlePatch() },
-        ...imageFiles,
+        ...imageFiles(deployment.settings),
       ],
       steps: stepsOf(deployment, naming, image),
       warnings: [

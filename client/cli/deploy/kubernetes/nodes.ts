@@ -5,7 +5,7 @@ import { hasMachines } from '../../../wire/placement/domains.ts';
 import { withScheme } from '../../../wire/transport/scheme.ts';
 import { InputError } from '../../exit-codes.ts';
 import { checkMemory } from '../../local/node-processes.ts';
-import { configFolder, dataFolder, nameInFolder, readyCommand } from '../image.ts';
+import { configFolder, dataFolder, nameInFolder, readyCommand, readyPath } from '../image.ts';
 import { keyFilesOf } from '../master-keys.ts';
 import { bytesOf } from '../settings.ts';
 import { hostOf, portOf, type Deployment } from '../target.ts';
@@ -154,7 +154,7 @@ function container(deployment: Deployment, naming: Naming, image: string): objec
     startupProbe: probe('/livez', 2, 900),
     // Among several members, `dtp node` first restarts the stuck one alone.
     livenessProbe: probe('/livez', 10, processes === 1 ? 6 : 12),
-    readinessProbe: { ...(processes === 1 ? probe('/readyz', 2, 3) : allReadyProbe(naming)), initialDelaySeconds },
+    readinessProbe: { ...(processes === 1 ? probe(readyPath, 2, 3) : allReadyProbe(naming)), initialDelaySeconds },
     terminationMessagePolicy: 'FallbackToLogsOnError',
     resources: resourcesOf(deployment, naming),
     securityContext,
