@@ -6,7 +6,7 @@ import { failedIn, type LoopResult } from '../load/recorder.ts';
 import type { Turn } from '../order-entry/contender.ts';
 import { number } from '../report/table.ts';
 import { ratiosOf, sumOf } from '../runner/rounds.ts';
-import type { FaultFigure, Timeline } from '../timeline/run.ts';
+import type { Timeline } from '../timeline/run.ts';
 import { markdownTable, spread, spreadIn, type Table } from './section.ts';
 
 const workloadTitles: Record<string, string> = {
@@ -87,23 +87,18 @@ const targetTitles: Record<string, string> = {
   committed: 'PostgreSQL, read committed',
 };
 
-function applicationTable(title: string, { results }: ApplicationReport): string {
+function applicationText(title: string, { results }: ApplicationReport): string {
   const baseline = results.find(({ name }) => name === 'serializable')!.turns;
-  const rows = results.map(({ name, turns }) => {
-    return [
-      targetTitles[name]!,
-      spreadIn(turns, 'perSecond'),
-      spreadIn(turns, 'p99Ms'),
-      ratioCell(ratiosOf(turns, baseline, 'perSecond')),
-      spread(turns.map(({ serverMs, calls }) => serverMs / calls)),
-    ];
-  });
-  return markdownTable([title, 'calls/s', 'p99, ms', 'relative to serializable', 'server ms per call'], rows);
-}
-
-function applicationText(title: string, report: ApplicationReport): string {
-  const failed = failedCalls(report.results.map(({ name, failures: errors }) => [name, failedIn({ errors })]));
-  return `${applicationTable(title, report)}\n\n${failed}`;
+  const head = [title, 'calls/s', 'p99, ms', 'relative to serializable', 'server ms per call'];
+  const rows = results.map(({ name, turns }) => [
+    targetTitles[name]!,
+    spreadIn(turns, 'perSecond'),
+    spreadIn(turns, 'p99Ms'),
+    ratioCell(ratiosOf(turns, baseline, 'perSecond')),
+    spread(turns.map(({ serverMs, calls }) => serverMs / calls)),
+  ]);
+  const failed = failedCalls(results.map(({ name, failures: errors }) => [name, failedIn({ errors })]));
+  return `${markdownTable(head, rows)}\n\n${failed}`;
 }
 
 export const orderEntry: Table<ApplicationReport> = {
@@ -155,9 +150,6 @@ export const growth: Table<{ results: GrowthFigures[] }> = {
   },
 };
 
-const eventsOf = ([timeline]: readonly Timeline[], kind: string): FaultFigure[] =>
-  timeline!.faults.filter(({ fault }) => fault === kind);
-
 export const failures: Table<{ timelines: Timeline[] }> = {
   name: 'failures',
   sections: [
@@ -170,7 +162,7 @@ export const failures: Table<{ timelines: Timeline[] }> = {
   ],
   text: ([{ timelines }]) => {
     const rows = ['killed', 'frozen'].map((kind) => {
-      const events = eventsOf(timelines, kind);
+      const events = timelines[0]!.faults.filter(({ fault }) => fault === kind);
       const agreedMs = events.flatMap(({ agreedAfterMs }) => agreedAfterMs ?? []);
       return [
         `A node is ${kind}`,

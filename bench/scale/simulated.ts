@@ -8,7 +8,6 @@ import { messagesIn } from '../../node/testing/frames.ts';
 import { nodeIds } from '../../node/testing/plan/shape.ts';
 import { prices } from '../../node/testing/world/prices.ts';
 import type { Processor } from '../../node/testing/world/processor.ts';
-import type { World } from '../../node/testing/world/world.ts';
 import { recordsIn } from '../../test/sim/story/journal.ts';
 import { SimulatedCluster } from '../runner/simulated.ts';
 
@@ -39,7 +38,7 @@ function keysStored(record: JournalRecord, isStored: (key: Key) => boolean): num
   return keysAndValues.filter((field, i) => i % 2 === 0 && isStored(field as Key)).length;
 }
 
-function startCounting(world: World, ids: readonly string[], clients: ModelCluster['clients']): () => Reading {
+function startCounting({ world, ids }: SimulatedCluster, clients: ModelCluster['clients']): () => Reading {
   const counts = { messages: 0, frames: 0, records: 0, flushes: 0 };
   const router = routerOf(clients[0]);
   for (const host of world.hosts()) host.processorSpeed.change(1);
@@ -74,7 +73,7 @@ export async function inModel<T>(
   measure: (cluster: ModelCluster) => Promise<T>,
 ): Promise<T> {
   const simulated = new SimulatedCluster(nodeIds(nodes), { seed });
-  const { world, driver, ids } = simulated;
+  const { world, driver } = simulated;
   await simulated.start(1_000);
   const open = (nth: number): Promise<Database> => world.settle(simulated.connect(`c${nth}`, { timeoutMs: 60_000 }));
   const clients: [Database, ...Database[]] = [await open(0)];
@@ -86,7 +85,7 @@ export async function inModel<T>(
     clients,
     random: () => random.between(0, 1),
     sleep: (ms) => driver.sleep(ms),
-    read: startCounting(world, ids, clients),
+    read: startCounting(simulated, clients),
   };
   return simulated.run(() => measure(cluster));
 }
