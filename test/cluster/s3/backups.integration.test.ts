@@ -205,10 +205,18 @@ it('a restored database that waits for the lease says that its changes are not s
 
 it('uploads in parallel, resumes only after the files that have arrived, and reads with few requests', async () => {
   const [db, url] = [await seeded(4_000, 2_000), 's3://backups/large'];
-  const third = gate();
+  const [third, draft] = [gate(), gate()];
+  let hasFirst = false;
   const { s3, proxy } = await through(async (exchange) => {
-    if (exchange.line.endsWith('2.blocks')) return third.opened.then(() => failure(403, 'AccessDenied'));
-    return exchange.forward().finally(() => exchange.line.endsWith('3.blocks') && third.open());
+    const { line } = exchange;
+    if (line.endsWith('2.blocks'))
+      return Promise.all([third.opened, draft.opened]).then(() => failure(403, 'AccessDenied'));
+    const recordsFirst = hasFirst && /^PUT .*unfinished\.json$/.test(line);
+    const reply = await exchange.forward();
+    hasFirst ||= line.endsWith('1.blocks');
+    if (line.endsWith('3.blocks')) third.open();
+    if (recordsFirst) draft.open();
+    return reply;
   });
   await expect(db.backup(url, { s3 })).rejects.toThrow('AccessDenied');
   await expect(verifyBackups(url)).rejects.toThrow('is an unfinished backup');
@@ -227,12 +235,19 @@ it.each(['000001.blocks', 'manifest.json'])(
     const [db, url] = [await seeded(5), `s3://backups/paused-${file}`];
     await db.backup(url, { keep: 9 });
     const [paused, woken] = [gate(), gate()];
+    const held: Promise<Reply>[] = [];
+    const hold = (exchange: Exchange): Promise<Reply> => {
+      delete exchange.headers['if-none-match'];
+      const reply = woken.opened.then(() => later(exchange));
+      held.push(reply);
+      return reply;
+    };
     const first = await through(async (exchange) => {
       delete exchange.headers['if-none-match'];
       if (!exchange.line.startsWith('PUT') || !exchange.line.endsWith(file)) return exchange.forward();
-      first.proxy.handle = (each) => woken.opened.then(() => later(each));
+      first.proxy.handle = hold;
       paused.open();
-      return first.proxy.handle(exchange);
+      return hold(exchange);
     });
     const outcome = db.backup(url, { s3: first.s3, keep: 1 }).catch((error: unknown) => error);
     await paused.opened;
@@ -243,6 +258,8 @@ it.each(['000001.blocks', 'manifest.json'])(
     await db.backup(url, { s3, keep: 9 });
     woken.open();
     expect(await outcome).toMatchObject({ code: 'backup-refused' });
+    // The writer repeats a silent upload, and ends without waiting for the second answer.
+    await Promise.allSettled(held);
     expect((await verifyBackups(url)).map(({ keys }) => keys)).toEqual([5, 6]);
     await db.backup(url, { s3, keep: 1 });
     expect((await keysAt(url)).filter((key) => /^00000[123].*\//.test(key))).toEqual([]);
