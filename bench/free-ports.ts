@@ -1,4 +1,5 @@
 /** Ports for servers that a benchmark or a test starts on this machine. */
+import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 
 /** Above 10080, the highest port that `fetch` and browsers refuse to connect to. */
@@ -8,14 +9,23 @@ const portMin = 10_081;
  */
 const portMax = 32_000;
 
-/** Returns ports that are free on the loopback interface at the time of the call. */
+/** Returns ports that are free on the loopback interface. No other call, in any process, returns them until this process ends. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports = new Set<number>();
   while (ports.size < count) {
     const port = portMin + Math.floor(Math.random() * (portMax - portMin));
-    if (await isFree(port)) ports.add(port);
+    if ((await reserve(port)) && (await isFree(port))) ports.add(port);
   }
   return [...ports];
+}
+
+/** The port of a server that is starting or was killed looks free. The UDP port of the same number therefore serves as its lock. */
+function reserve(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = createSocket('udp4').unref();
+    socket.once('error', () => socket.close(() => resolve(false)));
+    socket.bind(port, '127.0.0.1', () => resolve(true));
+  });
 }
 
 function isFree(port: number): Promise<boolean> {
