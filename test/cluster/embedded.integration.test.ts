@@ -121,7 +121,8 @@ describe('the host process', () => {
   });
 
   it('gets no output when the table cannot grow', async () => {
-    const source = `const onLog = ({ details }) => details.part === 'table' && (console.log(details.problem), process.exit());
+    const source = `const isFailure = ({ part, problem }) => part === 'table' && problem && !problem.includes('has not ended');
+      const onLog = ({ details }) => isFailure(details) && (console.log(details.problem), process.exit());
       const db = await open(directory, { ...patient, onLog });
       for (let i = 0; ; i++) await db.set(['big', i], new Uint8Array(200_000));`;
     expect(await start(newPath(), source, '-f 8192').ended).toMatch(/^0 the file has reached .* limit \(ulimit -f\)$/);

@@ -1,5 +1,8 @@
 /** Graceful stops under load, as clients see them. */
-import { afterEach, describe, expect, it } from 'vitest';
+import { existsSync, mkdtempSync, rmSync, statfsSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { connect, type Database } from '../../client/index.ts';
 import { effort } from '../effort.ts';
 import { eventually, untilWhole, useClusters, type TestCluster } from './harness.ts';
@@ -10,8 +13,17 @@ afterEach(async () => {
   for (const db of open.splice(0)) await db.close();
 });
 
+/** A node abandons its handover if a flush takes 1.5 s, as it can on a shared disk. So the data is in memory where there is room. */
+function newDataDirectory(): string {
+  const memory = existsSync('/dev/shm') ? statfsSync('/dev/shm') : undefined;
+  const hasRoom = memory !== undefined && memory.bavail * memory.bsize >= 2 ** 31;
+  return mkdtempSync(path.join(hasRoom ? '/dev/shm' : os.tmpdir(), 'dtp-cluster-test-'));
+}
+
 async function started(nodes: number): Promise<{ cluster: TestCluster; db: Database }> {
-  const cluster = await makeCluster({ nodes });
+  const dataDirectory = newDataDirectory();
+  const cluster = await makeCluster({ nodes, config: { dataDirectory } });
+  onTestFinished(() => cluster.stop().then(() => rmSync(dataDirectory, { recursive: true })));
   await cluster.start();
   const db = await connect({ nodes: cluster.urls, connectTimeoutMs: 30_000, timeoutMs: 60_000 });
   open.push(db);
