@@ -43,8 +43,8 @@ describe('standard output', () => {
   });
 
   it('may be left by a reader that has read enough; who works on for nobody ends', () => {
-    const lines = `const timer = setInterval(() => console.log('line'), 5); setTimeout(() => clearInterval(timer), 400);`;
-    expect(print(`guardOutput(); ${lines}`, '| head -1')).toMatchObject({ status: 0, stderr: '' });
-    expect(print(`guardOutput({ worksOn: true }); ${lines}`, '| head -1')).toMatchObject({ status: 141, stderr: '' });
+    const lines = (ms) => `const timer = setInterval(() => console.log('line'), 5); setTimeout(() => clearInterval(timer), ${ms});`;
+    expect(print(`guardOutput(); ${lines(400)}`, '| head -1')).toMatchObject({ status: 0, stderr: '' });
+    expect(print(`guardOutput({ worksOn: true }); ${lines(60_000)}`, '| head -1')).toMatchObject({ status: 141, stderr: '' });
   });
 });
