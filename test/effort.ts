@@ -71,6 +71,9 @@ export const seedsFor = (subject: keyof typeof efforts): number[] =>
   Array.from({ length: effort(subject) }, (_, seed) => seed);
 
 /** Options for fast-check. `npm test` uses the same inputs every time, and the long tests use new ones. */
+export const seeding: { seed?: number } = isLong ? {} : { seed: 1 };
+
+/** The same, with the number of inputs. */
 export function inputsFor(subject: keyof typeof efforts): { numRuns: number; seed?: number } {
-  return { numRuns: effort(subject), ...(!isLong && { seed: 1 }) };
+  return { numRuns: effort(subject), ...seeding };
 }

@@ -14,6 +14,7 @@ import { readable, table, type Look } from '../../../client/cli/output/terminal.
 import type { Key } from '../../../client/keys/keys.ts';
 import { errorCodes } from '../../../client/wire/errors.ts';
 import type { ErrorCode } from '../../../client/wire/errors.ts';
+import { seeding } from '../../effort.ts';
 
 const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-cli-'));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -58,7 +59,7 @@ describe('keys on a command line', () => {
     const part = fc.oneof(fc.string(), fc.double({ noNaN: true }), fc.bigInt(), fc.boolean(), fc.uint8Array());
     fc.assert(fc.property(fc.oneof(fc.string(), fc.constantFrom('[', '"', ' ["a"]'), fc.array(part, { minLength: 1 })), (key) => {
       expect(parseKey(formatKey(key))).toStrictEqual(key);
-    }));
+    }), seeding);
   });
 
   it.each(['[1', '["a",]', '"a', '[{"$what":1}]'])('%s is refused with how to write it', (word) => {

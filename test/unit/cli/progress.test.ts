@@ -8,6 +8,7 @@ import {
   type ProgressOptions,
 } from '../../../client/cli/output/progress.ts';
 import type { Work } from '../../../client/index.ts';
+import { seeding } from '../../effort.ts';
 import { importing, onTerminal } from './on-terminal.ts';
 
 /** Samples the work done every quarter of a second. */
@@ -99,7 +100,7 @@ describe('a progress line', () => {
         expect(line.length).toBeLessThan(columns);
         expect(line).not.toMatch(/NaN|Infinity|undefined|null/);
       }),
-      { examples: [[{ what: 'x', done: 0, total: 0, unit: 'keys' }, pace, 100]] },
+      { examples: [[{ what: 'x', done: 0, total: 0, unit: 'keys' }, pace, 100]], ...seeding },
     );
   });
 });

@@ -8,6 +8,7 @@ import { restOf } from '../../../client/ranges/pages.ts';
 import { select, type Selector } from '../../../client/ranges/selector.ts';
 import { contains } from '../../../client/wire/placement/key-range.ts';
 import { partitionOf } from '../../../client/wire/placement/placement.ts';
+import { seeding } from '../../effort.ts';
 
 const partitions = 1_024;
 const bytes = [[], [0], [0, 255], [1], [255], [255, 255]].map((each) => new Uint8Array(each));
@@ -46,7 +47,7 @@ describe('a key of a family', () => {
         expect(decodeParts(encoded)).toEqual([family, ...rest]);
         expect(partitionOf(encoded, partitions)).toBe(partitionOf(encodeKey([family]), partitions));
       }),
-      { numRuns: 200 },
+      { numRuns: 200, ...seeding },
     );
   });
 

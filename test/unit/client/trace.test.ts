@@ -9,6 +9,7 @@ import { parseTransaction } from '../../../client/admin/transaction-name.ts';
 import { EventKind, type EventRow } from '../../../client/wire/messages/events.ts';
 import { AbortReason, Tag, Vote } from '../../../client/wire/messages/messages.ts';
 import { ABORT } from '../../../client/wire/messages/transaction.ts';
+import { seeding } from '../../effort.ts';
 
 const id = { node: 'n1', incarnation: 3, number: 42 };
 const plain = { paint: (_style: string, text: string) => text };
@@ -108,7 +109,7 @@ describe('a story', () => {
         if (voted >= 0 && counted >= 0) expect(voted).toBeLessThan(counted);
         if (voted >= 0) expect(heard).toBeLessThan(voted);
       }
-    }));
+    }), seeding);
   });
 
   it('goes on where a sender remembers other messages than were received', () => {

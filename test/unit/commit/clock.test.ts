@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { compareBallots, noBallot, type Ballot } from '../../../node/commit/ballot.ts';
 import { HybridClock } from '../../../node/commit/clock.ts';
+import { seeding } from '../../effort.ts';
 
 const epochMs = 1_735_689_600_000;
 
@@ -37,6 +38,7 @@ describe('the hybrid clock', () => {
           expect(clock.last).toBeGreaterThanOrEqual(highest);
         }
       }),
+      seeding,
     );
   });
 
@@ -89,6 +91,7 @@ describe('ballots', () => {
         if (compareBallots(a, b) <= 0 && compareBallots(b, c) <= 0) expect(compareBallots(a, c)).toBeLessThanOrEqual(0);
         if (a.round < b.round) expect(compareBallots(a, b)).toBeLessThan(0);
       }),
+      seeding,
     );
   });
 

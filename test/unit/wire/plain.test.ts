@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { BadEncoding, readPlain } from '../../../client/wire/messages/plain-reader.ts';
 import { writePlain } from '../../../client/wire/messages/plain-writer.ts';
 import { nameAt, nameBytesMax } from '../../../client/wire/names.ts';
+import { seeding } from '../../effort.ts';
 
 // The settings of releases up to 0.4.0.
 const packr = new Packr({ useRecords: false, useToJSON: false, encodeUndefinedAsNil: true, variableMapSize: true });
@@ -37,7 +38,7 @@ describe('plain MessagePack', () => {
   it('is written and read as by the library', () => {
     fc.assert(
       fc.property(values, (value) => expectAsLibrary(value)),
-      { numRuns: 1_000 },
+      { numRuns: 1_000, ...seeding },
     );
   });
 
@@ -57,7 +58,7 @@ describe('plain MessagePack', () => {
     const check = (text: number[]): void => {
       expect(read(Uint8Array.of(0x92, 0xa0 | text.length, ...text, 0x80))).toEqual([Buffer.from(text).toString(), {}]);
     };
-    fc.assert(fc.property(texts, check), { numRuns: 1_000 });
+    fc.assert(fc.property(texts, check), { numRuns: 1_000, ...seeding });
   });
 
   it('refuses a value that is cut anywhere', () => {
@@ -66,6 +67,7 @@ describe('plain MessagePack', () => {
         const bytes = writePlain(value);
         expect(() => read(bytes.subarray(0, cut % bytes.length))).toThrow(BadEncoding);
       }),
+      seeding,
     );
   });
 

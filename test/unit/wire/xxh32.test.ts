@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import xxhash from 'xxhash-wasm';
 import { xxh32 } from '../../../client/wire/placement/xxh32.ts';
+import { seeding } from '../../effort.ts';
 
 const { h32 } = await xxhash();
 
@@ -18,6 +19,7 @@ describe('xxh32 agrees with the reference', () => {
       fc.property(fc.oneof(bytes, fc.string({ unit: 'binary' })), (text) => {
         expect(xxh32(text)).toBe(h32(text));
       }),
+      seeding,
     );
   });
   it('for texts longer than any key', () => {
