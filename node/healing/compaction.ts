@@ -37,6 +37,8 @@ type Phase = Pick<HealingAction, 'state' | 'obstacle' | 'remainingMs'>;
 
 const MiB = 1_024 * 1_024;
 const lookIntervalMs = 1_000;
+/** A requested compaction waits this long for a disk that is only slow. */
+const stallMsMax = 30_000;
 /** Between automatic compactions, also across restarts. Each failure doubles it. */
 const restMs = { least: 3_600_000, most: 86_400_000 } as const;
 /** Twice the free space at which a copy gives up. */
@@ -197,7 +199,8 @@ export class Compaction {
     const { reason, startedAtMs, done, total, paused } = run;
     // The checkpoint before the copy would never end.
     const problem = total === null ? (store.diskHealth.of('table') ?? store.diskHealth.of('journal')) : null;
-    if (problem !== null) return this.#end(run, failureOf(new Error(problem)));
+    const mayPass = this.#isRequested && !store.diskHealth.writes.isRejecting && nowMs() - startedAtMs < stallMsMax;
+    if (problem !== null && !mayPass) return this.#end(run, failureOf(new Error(problem)));
     lease.request();
     if (paused !== undefined && !this.#mayCopy) {
       if (nowMs() - paused.sinceMs > pauseMsMax) paused.slice.cancel(new LeaseLost());
