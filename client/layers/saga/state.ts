@@ -120,7 +120,9 @@ export function startSaga(
       start(within, identity);
       await handlerOrigin?.noteUse(within);
     };
-    void editsOf(tx, db).add(tx, { prepare: read, apply });
+    const prepare = (within: Transaction): Promise<unknown> =>
+      Promise.all([read(within), handlerOrigin?.identity(within)]);
+    void editsOf(tx, db).add(tx, { prepare, apply });
   }
   return id;
 }

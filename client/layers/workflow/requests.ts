@@ -122,7 +122,9 @@ export function startWorkflow(
     await handlerOrigin?.noteUse(within);
     return { id, outcome: 'started' };
   };
-  return { id, started: editsOf(tx, db).add(tx, { prepare: (within) => rows.read(within), apply }) };
+  const prepare = (within: Transaction): Promise<unknown> =>
+    Promise.all([rows.read(within), handlerOrigin?.identity(within)]);
+  return { id, started: editsOf(tx, db).add(tx, { prepare, apply }) };
 }
 
 type NewRun = Pick<Run, 'serial' | 'identity' | 'version' | 'parent' | 'keepResultMs'>;

@@ -194,7 +194,7 @@ export class StepAttempt {
       this.#failure(error, kindOf(error, this.#step)),
     );
     await this.#log.commit(this.#step, changer);
-    if (!this.#willRepeat) await this.#knownRounds?.finish();
+    if (!this.#willRepeat && (this.#knownRounds ?? this.#earlier?.idRounds) !== undefined) await this.#rounds.finish();
   }
 
   async #call(): Promise<unknown> {

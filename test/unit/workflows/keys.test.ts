@@ -9,13 +9,14 @@ import { open, queue, RetryLater, workflow } from '../../../client/index.ts';
 import { digest } from '../../../client/layers/queue/rows/origin.ts';
 import { AttemptRounds } from '../../../client/layers/queue/rows/rounds.ts';
 import { QueueKeys } from '../../../client/layers/queue/rows/rows.ts';
+import { routerOf } from '../../../client/router-of.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { runKeys } from '../../sim/workflows/keys.ts';
 import { inCluster } from '../backup/scene.ts';
 import { forever, quiet, upTo } from '../queues/helpers.ts';
 import { warningsOf, withRun } from './helpers.ts';
 
-const jobs = queue('jobs');
+const [jobs, mails] = [queue('jobs'), queue('mails')];
 const paying = (keys: string[]) =>
   workflow('w', (wf) => wf.step('pay', (step) => void keys.push(step.idempotencyKey)), { keepResultMs: 1_000 });
 const backUp = (raw) => takeBackup(raw, new MemoryDisk().folder('b'));
@@ -61,8 +62,8 @@ const later = () => Promise.reject(new RetryLater({ delayMs: 1_500 }));
 const startWith = (id: string) => (db) => db.transaction((tx) => tx.startWorkflow('w', null, { id }));
 const receiptsIn = (db) =>
   Promise.all(
-    [jobs, { feature: 'workflow', name: 'poller' }].map((each) =>
-      db.list(new QueueKeys(each).under('receipt')).toArray(),
+    [jobs, { feature: 'workflow', name: 'poller' }].flatMap((each) =>
+      ['receipt', 'round'].map((kind) => db.list(new QueueKeys(each).under(kind)).toArray()),
     ),
   ).then((lists) => lists.flat());
 
@@ -79,6 +80,7 @@ async function keysOf(kind: string, ...scripts) {
           backup = await backUp(raw);
         }
         db.runWorkflow(paying((keys[i] = [])));
+        db.work(mails, (job) => void keys[i].push(job.idempotencyKey));
         const [attempts, other] = [[...script], await cluster.connect()];
         const settings = { ...quiet, backoffMs: 10, leaseMs: 600 };
         const startWorker = async (): Promise<void> => {
@@ -130,6 +132,15 @@ describe.each(['job', 'step'])('what a %s starts outside done', (kind) => {
     expect(keys[1].toSorted()).toEqual(keys[0].toSorted());
   });
 
+  it('keeps a round for each id beyond 200', async () => {
+    const fill = (db) =>
+      db.transaction((tx) => upTo(200).map((i) => tx.enqueue(queue('unread'), null, { id: `${i}` })));
+    const [c, d] = ['c', 'd'].map((id) => (db) => db.enqueue(mails, null, { id, deduplicateMs: 1 }));
+    const original = [[fill, c, later], [c, crash], [later], [d, later], [c, later], []];
+    const { keys, warnings } = await keysOf(kind, original, [[d, c, later], [c, later], [c]]);
+    expect([keys[1].toSorted(), new Set(keys[0]).size, warnings]).toEqual([keys[0].toSorted(), 4, []]);
+  });
+
   it('warns after a crash in the commit of a start through another connection', async () => {
     const torn = (_db, { other, crash }) =>
       other.transaction((tx) => {
@@ -141,9 +152,9 @@ describe.each(['job', 'step'])('what a %s starts outside done', (kind) => {
   });
 });
 
-it('ends the rounds of all ids together beyond 200, also those of a transaction that is full', () =>
+it('ends the rounds of the ids of a transaction that is full', () =>
   withRun(async ({ db, until }) => {
-    const [mails, keys, warnings] = [queue('mails'), new Set(), warningsOf(db)];
+    const [keys, warnings] = [new Set(), warningsOf(db)];
     let calls = 0;
     db.work(mails, (job) => void keys.add(job.idempotencyKey), { concurrency: 200 });
     db.work(jobs, async () => {
@@ -155,14 +166,33 @@ it('ends the rounds of all ids together beyond 200, also those of a transaction 
     });
     await db.enqueue(jobs, null);
     await until(() => keys.size === 202);
-    expect(warnings).toEqual([expect.stringContaining('more than 200 ids')]);
+    expect(warnings).toEqual([]);
   }));
 
-it('gives all ids the round of a worker of 0.5.0 once that has raised it', () => {
+it('gives all ids the round of a worker of 0.5.0 once that has raised it', async () => {
   const idRounds = { round: { latest: 2, least: 0, ids: { a: 1 } } };
-  const roundsOf = (stored) => ['a', 'b'].map((id) => new AttemptRounds(null, 'job', stored).roundOf('round', id));
-  expect([{ round: 2 }, { round: 2, idRounds }, { round: 3, idRounds }].map(roundsOf).join(' ')).toBe('2,2 1,0 3,3');
+  const roundsOf = (stored) =>
+    Promise.all(['a', 'b'].map((id) => new AttemptRounds(null, 'job', stored).roundOf(null, 'round', id)));
+  const rounds = await Promise.all([{ round: 2 }, { round: 2, idRounds }, { round: 3, idRounds }].map(roundsOf));
+  expect(rounds.join(' ')).toBe('2,2 1,0 3,3');
 });
+
+it('ends no round beyond 200 ids unless RetryLater commits', () =>
+  withRun(async ({ db }) => {
+    const attemptWith = (stored) =>
+      new AttemptRounds({ db, keys: new QueueKeys(jobs), router: routerOf(db) }, 'job', stored);
+    const ids = Object.fromEntries(upTo(200).map((i) => [i, 1]));
+    const full = { round: 1, idRounds: { round: { latest: 1, least: 0, ids } } };
+    const roundsWith = (stored) =>
+      db.transaction((tx) =>
+        Promise.all(['a0', 'a599', 'b'].map((id) => attemptWith(stored).roundOf(tx, 'round', id))),
+      );
+    const first = attemptWith(full);
+    await db.transaction((tx) => upTo(600).map((i) => first.noteUse(tx, ['round', `a${i}`, 0], true)));
+    await expect(db.transaction((tx) => first.end(tx).then(later))).rejects.toThrow(RetryLater);
+    expect(await roundsWith(full)).toEqual([0, 0, 0]);
+    expect(await roundsWith(await db.transaction((tx) => attemptWith(full).end(tx)))).toEqual([1, 1, 0]);
+  }));
 
 it('keeps the keys of a run that a step starts, however often the step was deferred before', async () => {
   const keys = [];

@@ -43,6 +43,7 @@ export const isInHandler = (tx: Transaction): boolean => scopes.getStore() !== u
 
 /** Its methods take the transaction that applies the edit. */
 export interface HandlerOrigin {
+  /** Only the first call reads, so make it while the edits are prepared together. */
   identity(within: Transaction): Promise<string>;
   /** Call it unless the start or message is dropped. */
   noteUse(within: Transaction): Promise<void>;
@@ -74,14 +75,19 @@ export function handlerOriginOf(
   const targetIn = async (within: Transaction): Promise<string[]> =>
     isOwnDatabase ? [] : [(await seedFor(within, db, keys)).value];
   const idIn = (target: readonly string[]): string => digest(subject, ...target).slice(0, 16);
+  let round: number | undefined;
+  const roundIn = async (within: Transaction, target: readonly string[]): Promise<number> =>
+    (round ??= (await rounds?.roundOf(within, name, idIn(target))) ?? 0);
   return {
     async identity(within) {
       const target = await targetIn(within);
-      const cause = scope.causeIn(rounds?.roundOf(name, idIn(target)) ?? 0);
+      const cause = scope.causeIn(await roundIn(within, target));
       return digest('handler', resolveCause(cause, subject, start).identity, use, ...target);
     },
     async noteUse(within) {
-      rounds?.noteUse(within, name, idIn(await targetIn(within)), router === scope.router);
+      if (rounds === undefined) return;
+      const target = await targetIn(within);
+      rounds.noteUse(within, [name, idIn(target), await roundIn(within, target)], router === scope.router);
     },
   };
 }

@@ -6,6 +6,7 @@
  */
 import type { Router } from '../../../connection/routing.ts';
 import type { Key } from '../../../keys/keys.ts';
+import { inSlices } from '../../../ranges/steps.ts';
 import type { Transaction } from '../../../transaction/transaction.ts';
 import { limits } from '../../../wire/limits.ts';
 import type { LimitedHandle } from '../limited.ts';
@@ -30,11 +31,17 @@ interface Receipt {
   readonly isUnconfirmed?: true;
 }
 
-/** Keeps a job's row small. If a job has used more ids, the rounds of all ids end together. */
+/** The last round in which an id was used. It has ended once the job's count reaches `endsAt`, so it can be stored ahead of that commit. */
+interface OverflowRow {
+  readonly round: number;
+  readonly endsAt: number;
+}
+
+/** Keeps a job's row small. Each further id has an `OverflowRow`, which must not expire, because its id would get an old key again. */
 const idsMax = 200;
 /** For the rows that joined databases add afterwards. */
 const spareKeys = 32;
-const deletionsPerTransaction = 500;
+const rowsPerTransaction = 500;
 /** For the receipts of jobs that are cancelled or given up. */
 const keep = { expireInMs: yearMs };
 
@@ -44,23 +51,23 @@ function countsOf(stored: Rounds, name: RoundName): { least: number; ids: Readon
   return counts?.latest === latest ? counts : { least: latest, ids: {} };
 }
 
-function roundOf(stored: Rounds, name: RoundName, id: string): number {
-  const { least, ids } = countsOf(stored, name);
-  return ids[id] ?? least;
-}
-
-function roundsAfter(stored: Rounds, uses: readonly Use[]): Rounds {
+/** `overflow`: the uses whose ids have no room in the job's row. */
+function roundsAfter(stored: Rounds, uses: readonly Use[]): { after: Rounds; overflow: Use[] } {
   let after: Rounds = {};
+  const overflow: Use[] = [];
   for (const name of allRounds) {
-    const ended = uses.filter(([own, id, round]) => own === name && round === roundOf(stored, name, id));
+    const { least, ids: before } = countsOf(stored, name);
+    const ended = uses.filter(([own, id, round]) => own === name && round >= (before[id] ?? least));
     if (ended.length === 0) continue;
-    const [latest, before] = [(stored[name] ?? 0) + 1, countsOf(stored, name)];
-    const ids = { ...before.ids, ...Object.fromEntries(ended.map(([, id, round]) => [id, round + 1])) };
-    const counts = Object.keys(ids).length > idsMax ? { least: latest, ids: {} } : { least: before.least, ids };
-    const idRounds = { ...stored.idRounds, ...after.idRounds, [name]: { latest, ...counts } };
+    const [latest, ids] = [(stored[name] ?? 0) + 1, new Map(Object.entries(before))];
+    for (const [, id, round] of ended) {
+      if (ids.has(id) || ids.size < idsMax) ids.set(id, round + 1);
+      else overflow.push([name, id, round]);
+    }
+    const idRounds = { ...stored.idRounds, ...after.idRounds, [name]: { latest, least, ids: Object.fromEntries(ids) } };
     after = { ...after, [name]: latest, idRounds };
   }
-  return after;
+  return { after, overflow };
 }
 
 /** The rounds of one attempt at a job or step. */
@@ -70,6 +77,8 @@ export class AttemptRounds {
   readonly #stored: Rounds;
   /** By the attempt of a transaction. */
   readonly #uses = new WeakMap<object, Use[]>();
+  /** So that a repeated `end` continues where a deadline has stopped it. */
+  readonly #storedOverflow = new Set<string>();
   #mayHaveReceipts = false;
   #isFinished = false;
 
@@ -80,19 +89,28 @@ export class AttemptRounds {
     this.#stored = stored;
   }
 
-  roundOf(name: RoundName, id: string): number {
+  async roundOf(tx: Transaction, name: RoundName, id: string): Promise<number> {
     // Even a start that is dropped suggests that an earlier attempt has left a receipt.
     this.#mayHaveReceipts = true;
-    return roundOf(this.#stored, name, id);
+    const { least, ids } = countsOf(this.#stored, name);
+    if (id in ids || Object.keys(ids).length < idsMax) return ids[id] ?? least;
+    const [{ db, keys }, latest] = [this.#host, this.#stored[name] ?? 0];
+    const key = keys.overflowRounds(this.#owner, name, id);
+    const row = this.#isFinished
+      ? undefined
+      : await beside(tx, (options) => db.get<OverflowRow | undefined>(key, options));
+    // A timer of the handler can outlast the rows. No ended round is as high as `latest`.
+    if (row === undefined) return this.#isFinished ? latest : least;
+    return Math.max(least, latest >= row.endsAt ? row.round + 1 : row.round);
   }
 
   /** `isOwnHandle`: the transaction is on the worker's database, and has the worker's rights. */
-  noteUse(tx: Transaction, name: RoundName, id: string, isOwnHandle: boolean): void {
+  noteUse(tx: Transaction, use: Use, isOwnHandle: boolean): void {
     // A timer that the handler has set keeps its context.
     if (this.#isFinished) return;
     const attempt = tx.attempt();
     const uses = this.#uses.get(attempt) ?? [];
-    uses.push([name, id, this.roundOf(name, id)]);
+    uses.push(use);
     if (this.#uses.has(attempt)) return;
     this.#uses.set(attempt, uses);
     attempt.beforeCommit('write', async (within) => {
@@ -117,28 +135,45 @@ export class AttemptRounds {
   async end(tx: Transaction): Promise<Rounds> {
     const receipts = await this.#list();
     if (receipts.length === 0) return {};
-    const after = roundsAfter(
+    const { after, overflow } = roundsAfter(
       this.#stored,
       receipts.flatMap(({ value }) => value.uses),
     );
+    await this.#storeOverflow(tx, overflow);
     tx.attempt().afterOutcome(async ({ kind }) => {
       if (kind !== 'committed') return;
-      if (receipts.some(({ value }) => value.isUnconfirmed))
-        this.#warn('has thrown RetryLater after a start with an unknown outcome');
-      if (allRounds.some((name) => countsOf(after, name).least > countsOf(this.#stored, name).least))
-        this.#warn(`has used more than ${idsMax} ids, and then thrown RetryLater`);
+      if (receipts.some(({ value }) => value.isUnconfirmed)) this.#warnOfUnknownStart();
       await this.#delete(receipts).catch(() => {});
     });
     return after;
   }
 
-  /** Call it when the job or step has ended. Never rejects, because the receipts expire anyway. */
+  async #storeOverflow(tx: Transaction, uses: readonly Use[]): Promise<void> {
+    const { db, keys } = this.#host;
+    // An id can also have a receipt of an earlier round, which must not be the last write.
+    const due = uses.filter((use) => !this.#storedOverflow.has(use.join())).sort((a, b) => a[2] - b[2]);
+    for (const some of inSlices(due, rowsPerTransaction)) {
+      const rowKeys = some.map(([name, id]) => keys.overflowRounds(this.#owner, name, id));
+      const store = async (own: Transaction): Promise<void> => {
+        const rows = (await own.getMany(rowKeys)) as (OverflowRow | undefined)[];
+        for (const [i, [name, , round]] of some.entries())
+          if (round > (rows[i]?.round ?? -1))
+            own.set(rowKeys[i] as Key, { round, endsAt: (this.#stored[name] ?? 0) + 1 });
+      };
+      await beside(tx, (options) => db.transaction(store, options));
+      for (const use of some) this.#storedOverflow.add(use.join());
+    }
+  }
+
+  /** Call it when the job or step has ended. Never rejects, because nothing reads the rows that remain. */
   async finish(): Promise<void> {
     this.#isFinished = true;
     if (this.#mayHaveReceipts)
       await this.#list()
         .then((receipts) => this.#delete(receipts))
         .catch(() => {});
+    const { db, keys } = this.#host;
+    if (this.#stored.idRounds !== undefined) await db.deleteAll(keys.overflowRounds(this.#owner)).catch(() => {});
   }
 
   #list(): Promise<{ key: Key; value: Receipt }[]> {
@@ -146,18 +181,18 @@ export class AttemptRounds {
   }
 
   async #delete(receipts: readonly { key: Key }[]): Promise<void> {
-    for (let from = 0; from < receipts.length; from += deletionsPerTransaction)
+    for (const some of inSlices(receipts, rowsPerTransaction))
       await this.#host.db.transaction((tx) => {
-        for (const { key } of receipts.slice(from, from + deletionsPerTransaction)) tx.delete(key);
+        for (const { key } of some) tx.delete(key);
       });
   }
 
-  #warn(event: string): void {
+  #warnOfUnknownStart(): void {
     const { feature, name } = this.#host.keys;
     warnOnce(
       this.#host,
-      `A job or step of ${feature} ${name} ${event}. What it starts from now on can get other idempotency keys after a ` +
-        'restore. Start that in done, or in a transaction step.',
+      `A job or step of ${feature} ${name} has thrown RetryLater after a start with an unknown outcome. What it starts from now ` +
+        'on can get other idempotency keys after a restore. Start that in done, or in a transaction step.',
     );
   }
 }

@@ -60,7 +60,7 @@ export interface Rounds {
   readonly round?: number;
   /** The same for messages. */
   readonly messageRound?: number;
-  /** An entry holds while `latest` equals the count of its name. The ids that it omits have the round `least`. */
+  /** An entry holds while `latest` equals the count of its name. The ids that it omits have the round `least`, or rows of their own. */
   readonly idRounds?: Partial<
     Record<RoundName, { readonly latest: number; readonly least: number; readonly ids: Record<string, number> }>
   >;
@@ -270,6 +270,11 @@ export class QueueKeys {
   /** What the handler of a job or step has started in transactions of its own. */
   receipts(owner: string, ...serial: [string] | []): Parts {
     return [this.family('receipt', shardOf(owner)), owner, ...serial];
+  }
+
+  /** The rounds of the ids that have no room in the row of a job or step. */
+  overflowRounds(owner: string, ...id: [RoundName, string] | []): Parts {
+    return [this.family('round', shardOf(owner)), owner, ...id];
   }
 
   chain(orderBy: string): Parts {

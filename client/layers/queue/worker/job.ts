@@ -278,9 +278,9 @@ export class JobRun<Message> {
   }
 
   async #finishRounds(): Promise<void> {
-    if (this.#knownRounds === undefined) return;
+    if (this.#knownRounds === undefined && this.claim.envelope.idRounds === undefined) return;
     this.leaveSlot();
-    await this.#knownRounds.finish();
+    await this.#rounds.finish();
   }
 
   async #faultOf(error: unknown): Promise<Fault> {
