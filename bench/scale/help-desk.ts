@@ -101,7 +101,9 @@ export class HelpDesk {
 
   async start(): Promise<this> {
     const { clients, sleep } = this.#cluster;
-    const { settings, number, tally, user, ticket, notified } = this.#layout;
+    const { settings, number, tally, user, ticket, notified, comment } = this.#layout;
+    // The first write of a space searches all tenants for its rows. Later, each client would do that in a full cluster.
+    await clients[0].set(comment(0, 0, 'first'), '');
     await clients[0].setMany(
       this.#customers.flatMap((t): [TypedKey<unknown>, unknown][] => [
         [settings(t), {}],
