@@ -14,7 +14,7 @@ const attemptsAfterUpdate = 32;
 /** Later attempts read, so that presumptions cannot starve a transaction. */
 const presumingAttemptsMax = 2;
 /** A caller who allows few attempts needs them for real conflicts. */
-const attemptsLeftMin = 5;
+export const attemptsLeftMin = 5;
 
 /** By handle and space: the attempts that must still find only new keys. A space starts at 1. */
 const waits = new WeakMap<Router, WeakMap<SpaceDefinition, number>>();

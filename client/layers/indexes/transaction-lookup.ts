@@ -32,6 +32,7 @@ import type { Version } from '../../wire/messages/transaction.ts';
 import { NEWEST } from '../../wire/messages/range-messages.ts';
 import { validateLookup } from '../tenants/lookup-validation.ts';
 import { entriesOf } from './entries.ts';
+import { attemptsLeftMin } from './inserts.ts';
 import { rowsChangedBy } from './maintenance.ts';
 
 type Found = [entry: EncodedKey, target: Target];
@@ -49,9 +50,11 @@ export function lookUp(
   const { reverse = false, pageSize = lookupPageRows, limit = pageSize } = options;
   const comesBefore = (a: EncodedKey, b: EncodedKey): boolean => (reverse ? a > b : a < b);
   const attempt = tx.attempt();
-  // A rerun asks a majority, because a lagging replica may be why the attempt lost. `onInvalid` would get a skipped row twice.
+  // A rerun asks a majority, because a lagging replica may be why the attempt lost.
+  const mayBeStale = attempt.number === 1 && attempt.attemptsLeft >= attemptsLeftMin;
+  // `onInvalid` would get a skipped row twice.
   const triesPoint =
-    lookup.isOfOneValue && options.limit === 1 && !reverse && attempt.number === 1 && options.onInvalid === undefined;
+    lookup.isOfOneValue && options.limit === 1 && !reverse && mayBeStale && options.onInvalid === undefined;
   const space = spaceIdOf(lookup.space.name);
   const decode = (reader: RowReader): Pointer => [
     reader.key,

@@ -149,6 +149,30 @@ export const lookupScripts = {
     },
   },
 
+  'a transaction does not spend its only attempt on the entry of a lagging replica': {
+    async run({ db, cluster, sleep, useOnly }) {
+      const { network } = cluster.world;
+      const token = plain.by.email.equals('token');
+      await db.set(plain(1), { email: 'token' });
+      network.refuse('n1', 'writer');
+      const writer = await new Promise<Database>((resolve) =>
+        cluster.addClient('writer', { random: new Random('writer'), hasty: false }, (client) => {
+          resolve(client.db);
+          return sleep(6_000);
+        }),
+      );
+      await useOnly('n1');
+      // A node that has just started trusts its copies only after some reads have confirmed them.
+      for (let i = 0; i < 100; i++) await db.transaction((tx) => tx.get(['absent', i]));
+      await Promise.all([db.count(token), writer.set(plain(2), { email: 'other' })]);
+      const cut = network.partition(['n1'], ['n2', 'n3']);
+      await writer.delete(plain(1));
+      const finding = db.transaction((tx) => tx.first(token), { maxAttempts: 1 });
+      const [found] = await Promise.all([finding, sleep(20).then(() => cut.heal())]);
+      assert.equal(found, undefined);
+    },
+  },
+
   'first sees the writes of its transaction, and no expired row': {
     shape: alone,
     async run({ db, sleep }) {
