@@ -52,7 +52,6 @@ export function noticeIn(table: Pick<Table, 'get'>, key: Key): Notice | undefine
 }
 
 export class NoticeRows {
-  readonly #table: Table;
   readonly #writer: Pick<TableWriter, 'write'>;
   readonly #format: Pick<DirectoryFormat, 'begin'>;
   #listener: ((notice: Notice) => void) | null = null;
@@ -61,24 +60,20 @@ export class NoticeRows {
   readonly #latest = new Map<Key, Notice>();
   readonly #unwritten = new Map<Key, Notice>();
 
+  /** Throws StoreError if a row is corrupt. Only the opening store reads the rows: the scrub repairs later damage. */
   constructor(table: Table, writer: Pick<TableWriter, 'write'>, format: Pick<DirectoryFormat, 'begin'>) {
-    this.#table = table;
     this.#writer = writer;
     this.#format = format;
+    for (const notice of noticesIn(table)) this.#latest.set(notice.key, notice);
   }
 
   read(): Notice[] {
-    const notices = noticesIn(this.#table);
-    for (const notice of notices) if (!this.#latest.has(notice.key)) this.#latest.set(notice.key, notice);
-    return notices;
+    return [...this.#latest.values()];
   }
 
-  /**
-   * An upper bound on the versions of the system keys in the table: a notice is written before its data row. Throws
-   * StoreError if a row is corrupt, so such a store does not open.
-   */
+  /** An upper bound on the versions of the system keys in the table: a notice is written before its data row. */
   get newest(): Version {
-    return Math.max(0, ...noticesIn(this.#table).map(({ version }) => version));
+    return this.read().reduce((newest, { version }) => Math.max(newest, version), 0);
   }
 
   /** The newest version that was read or stored. */

@@ -168,7 +168,15 @@ describe('a corrupt metadata row', () => {
     store.notices.keep(notice(2));
     expect(store.repairMetadata()).toEqual([noticeRow]);
     bench.replica.settle();
-    expect(store.notices.read()[0]).toEqual(notice(2));
+    bench.restart();
+    expect(bench.replica.store.notices.read()[0]).toEqual(notice(2));
+  });
+
+  it('does not stop a node whose store has just opened', () => {
+    const bench = withNotice();
+    bench.restart();
+    bench.flip(noticeRow, 6);
+    expect(bench.replica.store.notices.read()).toEqual([notice(1)]);
   });
 });
 
