@@ -150,6 +150,8 @@ export class Status {
       clusterIdentity: timeline.clusterIdentity,
       /** False while the disk is new and the other nodes have yet to confirm that it replaces no earlier one. */
       founded: !store.ownIdentity.isBootstrapping,
+      /** Follows `founded` by one flush. A node that crashes in between must meet all the others again. */
+      foundedOnDisk: !store.ownIdentity.restartsBootstrapping,
       uptimeMs: Math.round(nowMs() - startedAtMs),
       partitions: { total: topology.view.partitions, ...topology.partitionCounts },
       placement: this.#options.placement.status,

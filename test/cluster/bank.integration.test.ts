@@ -35,7 +35,7 @@ const total = (tellers: readonly Teller[], outcome: Outcome): number => tellers.
 describe('a bank', () => {
   it('loses nothing, doubles nothing and adds up at every instant while each node is killed in turn and one hangs', async () => {
     const cluster = await makeCluster({ config });
-    await cluster.start();
+    await cluster.startWhole();
     const [db, other] = await clients(cluster, 2) as [Database, Database];
     const bank = new Bank({ branches: 3, accountsPerBranch: 12, openingBalance: 200n });
     await bank.open(db);

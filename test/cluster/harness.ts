@@ -11,7 +11,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePorts } from '../../bench/free-ports.ts';
-import type { Database } from '../../client/index.ts';
+import { connect, type Database } from '../../client/index.ts';
 import { afterAll, afterEach } from 'vitest';
 import { describeEnding, spawnNode } from '../../client/cli/local/node-process.ts';
 import type { Ended, NodeProcess } from '../../client/cli/local/node-process.ts';
@@ -41,10 +41,11 @@ export async function eventually(what: string, condition: () => boolean | Promis
   }
 }
 
-/** Waits until the client reaches every node, every node every other, and the cluster is founded: until then a write may do without some replica, and who is killed is missed. */
+/** Waits until all nodes are connected and in sync, and would still be in sync after a crash. Call it before a node is killed. */
 export function untilWhole(db: Database): Promise<void> {
   return eventually('everybody is connected with everybody, and nobody in doubt', async () => {
     const nodes = await db.status({ timeoutMs: 1_000 });
+    if (nodes.some((node) => node['foundedOnDisk'] === false)) return false;
     return nodes.every((node) => node.reachable && node['doubtful'] === null && (node['peers'] as { up: boolean }[]).every(({ up }) => up));
   });
 }
@@ -176,6 +177,13 @@ export class TestCluster {
   /** Starts all nodes that don't run. */
   async start(): Promise<void> {
     await Promise.all(this.nodes.filter((node) => !node.isRunning).map((node) => node.start()));
+  }
+
+  /** Starts the nodes, and waits until the cluster would survive the crash of any of them. */
+  async startWhole(): Promise<void> {
+    await this.start();
+    const db = await connect({ nodes: this.urls, connectTimeoutMs: hangingMs });
+    await untilWhole(db).finally(() => db.close());
   }
 
   /** Stops all nodes; kills those that don't within their time. */

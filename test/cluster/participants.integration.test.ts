@@ -23,7 +23,7 @@ beforeAll(async () => {
   cluster = await makeCluster({ config: { partitions: 16, timing: { heartbeatIntervalMs: 330 } } });
   const program = path.join(import.meta.dirname, 'unoptimized-node.mjs');
   for (const node of cluster.nodes) node.spawn = (options, onLine) => spawnNode({ ...options, program }, onLine);
-  await cluster.start();
+  await cluster.startWhole();
   bank = new Bank(await connect({ nodes: cluster.urls, timeoutMs: 60_000, connectTimeoutMs: 60_000 }), servers.ports);
   await bank.create(4);
 });

@@ -212,3 +212,24 @@ it('a new cluster on the ring takes no write before it keeps history', async () 
   const first = statuses().find(({ founded }) => founded === true);
   expect(first).toMatchObject({ placement: { kind: 'ring' }, level: { cluster: 6 } });
 });
+
+it('a node that reports foundedOnDisk is not new again after a crash', async () => {
+  const shape = { nodes: 3, replicationFactor: 3, partitions: 1, timing: {}, store: {} };
+  // The seed decides whether a write that is under way survives the crash.
+  async function foundedAfterCrashAt(field) {
+    const results = new Set();
+    for (let seed = 0; seed < 8; seed++) {
+      const cluster = new SimCluster(new World({ seed }), shape, goodDay);
+      const status = () => cluster.nodes.get('n1')?.status;
+      for (const id of cluster.ids) cluster.start(id);
+      await cluster.world.until(() => status()?.[field] === true, 10_000);
+      cluster.switchOff('n2');
+      cluster.crash('n1', 10);
+      await cluster.world.runFor(200);
+      results.add(status().founded);
+    }
+    return [...results].sort();
+  }
+  expect(await foundedAfterCrashAt('founded')).toContain(false);
+  expect(await foundedAfterCrashAt('foundedOnDisk')).toEqual([true]);
+});

@@ -53,13 +53,12 @@ export async function pollStatus(
 }
 
 /**
- * True if each of these nodes is bootstrapped and connected to the others. Until then no node of a new cluster may
- * vote.
+ * True if each of these nodes is bootstrapped and connected to the others. Until then a new cluster may not survive
+ * the crash of a node.
  */
 export function isBootstrapped(nodes: readonly NodeStatus[], ids: readonly string[]): boolean {
   const isConnected = (node: NodeStatus): boolean =>
     (node['peers'] as { id: string; up: boolean }[]).every(({ id, up }) => up || !ids.includes(id));
-  return ids.every((id) =>
-    nodes.some((node) => node.id === id && node.reachable && node['founded'] === true && isConnected(node)),
-  );
+  const isFounded = (node: NodeStatus): boolean => (node['foundedOnDisk'] ?? node['founded']) === true;
+  return ids.every((id) => nodes.some((node) => node.id === id && node.reachable && isFounded(node) && isConnected(node)));
 }

@@ -68,7 +68,7 @@ async function survive(where: string, disturb: (round: number) => Promise<unknow
 
 it('every job and saga takes effect once on a cluster whose workers and nodes are killed', async () => {
   const cluster = await makeCluster({ nodes: 3 });
-  await cluster.start();
+  await cluster.startWhole();
   const [found, expected] = await survive(cluster.urls.join(), async (round) => {
     if (round > 0) await cluster.node(`n${round}`).start();
     await cluster.node(`n${round + 1}`).kill();
