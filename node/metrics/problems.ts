@@ -1,14 +1,18 @@
 /** The metrics of the survey, and the problems that this node can see. */
 import { diagnose } from '../../client/diagnosis/diagnose.ts';
+import { unevenShares } from '../../client/diagnosis/healing.ts';
 import type { NodeReport } from '../../client/diagnosis/node-report.ts';
+import type { ReplicaGroups } from '../../client/diagnosis/replicas.ts';
 import type { Survey } from '../../client/wire/messages/survey.ts';
 import { gauge, type Family } from './exposition.ts';
 
 /** A node knows only its own status, so it misses the problems that lie in a difference between nodes. */
-export function problemFamily(status: Record<string, unknown>, survey: Survey | null): Family {
+export function problemFamily(status: Record<string, unknown>, survey: Survey | null, groups: ReplicaGroups): Family {
   const self = { ...status, reachable: true } as NodeReport;
   const down = (self.peers ?? []).filter(({ up }) => !up).map(({ id }) => ({ id, url: '', reachable: false }));
-  const ids = new Set(diagnose({ nodes: [self, ...down], survey }).map(({ id }) => id));
+  // Given the groups, `diagnose` would count the live peers as lost votes, because it has no status of them.
+  const problems = [...diagnose({ nodes: [self, ...down], survey }), ...unevenShares(groups, [self])];
+  const ids = new Set(problems.map(({ id }) => id));
   return gauge('dtp_problem', '1 for each problem of dtp status that this node sees.', [
     // Keeps the metric present, so that a healthy node can be told from one that reports no problems at all.
     [{ problem: 'none' }, Number(ids.size === 0)],

@@ -2,6 +2,7 @@
  * Answers `/metrics`. It needs what a client needs on this port, and where logins are required, any user may read it.
  * Only the names of queues, sagas and participants need the right to read their rows.
  */
+import { ReplicaGroups } from '../../client/diagnosis/replicas.ts';
 import { localChannel } from '../../client/wire/transport/channel.ts';
 import type { Authorizer } from '../access/authorizer.ts';
 import { httpDenial } from '../access/http-denial.ts';
@@ -27,6 +28,7 @@ export interface MetricsOptions extends MetricSources {
 
 export class Metrics {
   readonly #options: MetricsOptions;
+  #groups: ReplicaGroups | undefined;
 
   constructor(options: MetricsOptions) {
     this.#options = options;
@@ -42,10 +44,11 @@ export class Metrics {
     // A scrape does not wait for other nodes. It gets the survey that the previous scrape started.
     if (isSurveying) surveyor.refresh();
     const survey = isSurveying ? surveyor.latest(this.#rightsOf(request, policy)) : null;
+    if (this.#groups?.view !== view) this.#groups = new ReplicaGroups(view, (each) => topology.groupOf(each).members);
     const families = [
       ...familiesOf(this.#options, isReady),
       ...(survey === null ? [] : surveyFamilies(survey)),
-      problemFamily(status.summary, survey),
+      problemFamily(status.summary, survey, this.#groups),
     ];
     const text = exposition(families, { cluster: view.cluster, node });
     return { status: 200, text, headers: { 'Content-Type': expositionType } };

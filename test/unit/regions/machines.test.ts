@@ -11,6 +11,7 @@ import { ReplicaGroups } from '../../../client/diagnosis/replicas.ts';
 import { fullViewOf, groupsIn } from '../../../client/wire/placement/full-view.ts';
 import { successorBy } from '../../../client/wire/placement/proposal.ts';
 import { checkConfig } from '../../../node/config.ts';
+import { problemFamily } from '../../../node/metrics/problems.ts';
 import { founded } from './layouts.ts';
 
 const node = (id: string, machine: string, zone: string | null = null) => ({ id, url: `ws://${id}:1`, machine, zone });
@@ -84,6 +85,12 @@ function groupsOf(view) {
   const groups = groupsIn(view);
   return new ReplicaGroups(view, (each) => groups[each]);
 }
+
+it('the metrics report uneven shares too', () => {
+  const metricFor = (sizes) => JSON.stringify(problemFamily({ id: 'm0-0' }, null, groupsOf(cluster(sizes))));
+  expect(metricFor([1, 3, 3])).toContain('uneven-shares');
+  expect(metricFor([3, 3, 3])).not.toContain('uneven-shares');
+});
 
 it('growth raises no warning about shares, but an evacuation does', () => {
   const warnings = (view, membership = {}) => [
