@@ -6,6 +6,7 @@
  */
 import type { Router } from '../connection/routing.ts';
 import { inspect } from '../inspect.ts';
+import { isBuiltState } from '../keys/index-states.ts';
 import { indexedSpaces, labelOf, type Index } from '../keys/indexes.ts';
 import { featureFamily } from '../keys/feature-keys.ts';
 import { decodeParts } from '../keys/key-parts.ts';
@@ -18,7 +19,7 @@ import { each } from '../wire/messages/flat.ts';
 import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Version } from '../wire/messages/transaction.ts';
-import { firstMissedOf } from './index-coverage.ts';
+import { firstMissedOf, mismatchError } from './index-coverage.ts';
 import { readTrust } from './index-state.ts';
 import { present, type Moment } from './instant.ts';
 import { asking } from './page-call.ts';
@@ -214,8 +215,12 @@ async function findUncovered(
     );
   });
   const [row] = (await Promise.all(samples)).flat(2);
+  if (row === undefined) return undefined;
   // The index may have been dropped during the check.
-  if (row === undefined || (await readTrust(router, lookup, present, calls)) === null) return undefined;
+  const trust = await readTrust(router, lookup, present, calls);
+  if (trust === null) return undefined;
+  // Under a version in force, nodes refuse a write without the index.
+  if (isBuiltState(trust.state)) return mismatchError(lookup, row).message;
   return (
     `Lookups in the ${lookup.index.label} miss the row ${inspect(decodeParts(row))}, and perhaps others: ` +
     `a command or program has written it without this index. ${advice}` +

@@ -6,7 +6,7 @@
  */
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import type { BuiltState } from '../../keys/index-states.ts';
+import { isBuiltState, isClosedState, type BuiltState } from '../../keys/index-states.ts';
 import { stateKeyOf } from '../../keys/indexes.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import { contentOfSpace } from '../../ranges/index-state.ts';
@@ -15,6 +15,7 @@ import { rowsOfSpace } from '../../ranges/scan.ts';
 import { routerOf } from '../../router-of.ts';
 import { finished, inForce } from '../../schemas/compatibility.ts';
 import { changeRecord, readRecord } from '../../schemas/records.ts';
+import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { publishStates, reserveNames } from '../tenants/records.ts';
@@ -38,9 +39,9 @@ export async function recordIfEmpty(
   const { name } = space;
   const warn = (problem: string): void =>
     writerOf(router, space).warnOnce('first write', `${problem} Run db.migrate(space) for space ${inspect(name)}.`);
-  const isEmpty = async (isInForce = false): Promise<boolean> => {
-    // Nodes refuse the rows of tenants until their space has a version in force.
-    if (space.tenant !== undefined && !isInForce) return true;
+  const isEmpty = async (): Promise<boolean> => {
+    // Nodes refuse the rows of tenants until their space has a version in force, so no row is without its entries.
+    if (space.tenant !== undefined) return true;
     const content = await contentOfSpace(router, rowsOfSpace(space), present, {});
     if (content === 'forbidden') throw new DtpError('not-allowed', 'The user may not read the whole space.');
     return content === 'empty';
@@ -56,7 +57,7 @@ export async function recordIfEmpty(
       now.version === 0 ? inForce(space, now, firstWrite) : undefined,
     );
     if (!isBeingRecorded(begun)) return begun;
-    const hasRows = !(await isEmpty(true));
+    const hasRows = !(await isEmpty());
     const current = hasRows ? await readRecord(router, name) : begun;
     if (!isBeingRecorded(current)) return current;
     await markIndexes(db, space, current, !hasRows);
@@ -91,11 +92,23 @@ async function markIndexes(
   const others = (await builtIndexes(routerOf(db), space.name)).filter(
     ({ name }) => !space.indexes.some((index) => index.isOfTable && index.name === name),
   );
-  if (others.length + indexes.length === 0) return;
-  await (db as Handle).transaction((tx) => {
-    tx.claim(space.name, version);
-    for (const { name } of others) tx.delete(stateKeyOf(space.name, name));
-    for (const { name, ...index } of isEmpty ? indexes : [])
-      tx.set(stateKeyOf(space.name, name), { ...index, since: version, version } satisfies BuiltState);
-  });
+  const built = new Map<string, BuiltState>();
+  for (const { name, ...index } of isEmpty ? indexes : []) built.set(name, { ...index, since: version, version });
+  const names = new Set([...others.map(({ name }) => name), ...built.keys()]);
+  if (names.size === 0) return;
+  const mark = async (tx: Transaction, name: string): Promise<void> => {
+    const key = stateKeyOf(space.name, name);
+    const state = await tx.get(key);
+    // Since this writer has read the record, another may have finished, and a migration may have closed the index.
+    if (isBuiltState(state) ? state.version === version : isClosedState(state) && state.closedBy > version) return;
+    if (built.has(name)) tx.set(key, built.get(name));
+    else tx.delete(key);
+  };
+  await (db as Handle).transaction(
+    async (tx) => {
+      tx.claim(space.name, version);
+      await Promise.all([...names].map((name) => mark(tx, name)));
+    },
+    { maxAttempts: Number.MAX_SAFE_INTEGER },
+  );
 }
