@@ -2,7 +2,7 @@
 import { pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import { decodeKey, type Key } from '../keys/keys.ts';
-import { decodePrefix, encodePrefix, type Prefix } from '../keys/prefix.ts';
+import { decodePrefix, encodeExactPrefix, type Prefix } from '../keys/prefix.ts';
 import { invalid, type OperationOptions } from '../options.ts';
 import {
   entryChains,
@@ -222,7 +222,7 @@ class Gaps {
 function filterOf(options: AuditEntriesOptions): (entry: Source['entries'][number]) => boolean {
   const { since, until, action, outcome } = options;
   const user = options.user?.normalize();
-  const prefix = options.prefix === undefined ? undefined : encodePrefix(options.prefix);
+  const prefix = options.prefix === undefined ? undefined : encodeExactPrefix(options.prefix);
   const hasKey = (keys: unknown): boolean =>
     Array.isArray(keys) && keys.some((key) => typeof key === 'string' && isCovered(prefix ?? '', key));
   return (entry) =>

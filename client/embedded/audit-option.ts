@@ -1,5 +1,5 @@
 /** The `audit` option of `open`. */
-import { encodePrefix, type Prefix } from '../keys/prefix.ts';
+import { encodeExactPrefix, type Prefix } from '../keys/prefix.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import { auditBytes, auditPrefixesMax, type AuditSettings } from '../formats/audit/settings.ts';
 
@@ -22,5 +22,5 @@ export function auditSettingsOf(option: AuditOption | boolean | undefined): Audi
     throw invalid('audit.bytesMax', `a whole number from ${least} to ${most}`, bytesMax);
   if (!Array.isArray(writes) || writes.length > auditPrefixesMax)
     throw invalid('audit.writes', `an array of at most ${auditPrefixesMax} prefixes`, writes);
-  return { bytesMax, writes: (writes as readonly Prefix[]).map(encodePrefix) };
+  return { bytesMax, writes: (writes as readonly Prefix[]).map(encodeExactPrefix) };
 }

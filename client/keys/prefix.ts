@@ -1,5 +1,6 @@
 /** Key prefixes, on which rights are granted. */
 import { decodeKey, encodeKey, type EncodedKey, type Key } from './keys.ts';
+import { tenantOf } from './tenant-selector.ts';
 import { DtpError } from '../wire/errors.ts';
 
 /**
@@ -17,13 +18,16 @@ export function encodePrefix(prefix: Key): EncodedKey {
   return prefix.length === 1 && Array.isArray(prefix[0]) ? encoded.slice(0, -familyEnd.length) : encoded;
 }
 
+/** Like `encodePrefix`, but the selector of a tenant does not cover the tenants with further parts. */
+export const encodeExactPrefix = (prefix: Key): EncodedKey => tenantOf(prefix)?.encoded ?? encodePrefix(prefix);
+
 /** Always returns a tuple, also for a single string. */
 export function decodePrefix(encoded: EncodedKey): Prefix {
   if (encoded === '') return [];
   for (const whole of [encoded, encoded + familyEnd]) {
     try {
       const key = decodeKey(whole);
-      if (encodePrefix(key) === encoded) return typeof key === 'string' ? [key] : key;
+      if (encodePrefix(key) === encoded || encodeKey(key) === encoded) return typeof key === 'string' ? [key] : key;
     } catch {
       // Try the other form.
     }

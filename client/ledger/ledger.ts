@@ -3,6 +3,7 @@ import { RawCluster } from '../backup/cluster.ts';
 import type { Router } from '../connection/routing.ts';
 import { encodeKey, type Key } from '../keys/keys.ts';
 import { encodePrefix, type Prefix } from '../keys/prefix.ts';
+import { tenantOf } from '../keys/tenant-selector.ts';
 import type { TypedKey } from '../keys/space.ts';
 import { convertedOf } from '../keys/stored.ts';
 import { checkOperationOptions, invalid, type OperationOptions } from '../options.ts';
@@ -54,6 +55,9 @@ export class Ledger {
 
   /** Records the present values under the prefix and, for good, every later change. If it fails, call it again. */
   async add(prefix: Prefix | string, options?: OperationOptions): Promise<void> {
+    // The prefix of a family would record the tenants with further parts too, and released verifiers know no exact form.
+    if (tenantOf(prefix) !== undefined)
+      throw invalid('prefix', "a space in the tenant, such as invoice.in('acme')(),", prefix);
     const encoded = encodePrefix(prefix);
     let [upTo, resume] = [0, ''];
     do {

@@ -9,10 +9,12 @@ import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import { refusal } from '../../client/wire/transport/handshake.ts';
 import { limits } from '../../client/wire/limits.ts';
 import { Tag, type Failed, type Message, type MessageOf, type Refuse } from '../../client/wire/messages/messages.ts';
+import type { Value, Version } from '../../client/wire/messages/transaction.ts';
 import { Caller, type CallerOptions } from '../clients/caller.ts';
 import type { Clients } from '../clients/clients.ts';
 import { TracedCommits, type WaitReporter } from '../clients/traced-commits.ts';
 import type { Commits } from '../commit/coordinator/commits.ts';
+import type { SpaceRules } from '../commit/space-rules.ts';
 import type { Topology } from '../membership/topology.ts';
 import { RequestMeter, type RequestCounters } from '../counters/requests.ts';
 import type { ViewAdoption } from '../moves/views.ts';
@@ -34,7 +36,7 @@ export interface AuthorizerOptions {
   readonly notices: Pick<Notices, 'follow'>;
   readonly commits: Pick<Commits, 'clientOpened' | 'onGiveUp'>;
   readonly clients: Pick<Clients, 'max'>;
-  readonly spaceRules: ClusterFacts['spaceRules'];
+  readonly spaceRules: ClusterFacts['spaceRules'] & Pick<SpaceRules, 'followTenantNames'>;
   readonly requests: RequestCounters;
   readonly commitWaits: WaitReporter;
   readonly recoveryNeedsKeyRights?: boolean | undefined;
@@ -78,10 +80,15 @@ export class Authorizer {
       members: () => views.current.view.members,
     };
     notices.follow(accessKey, ({ version, value }) => {
-      this.#users = new Users(version, value);
+      this.#enforce(version, value);
       log.info({ version, users: this.#users.record.users.length }, 'users and roles are in force');
-      for (const client of this.#clients.values()) client.follow(this.#users);
     });
+    options.spaceRules.followTenantNames(() => this.#enforce(this.#users.version, this.#users.bytes));
+  }
+
+  #enforce(version: Version, record: Value): void {
+    this.#users = new Users(version, record, (name) => this.#options.spaceRules.isTenant(name));
+    for (const client of this.#clients.values()) client.follow(this.#users);
   }
 
   get users(): Users {

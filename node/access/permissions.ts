@@ -57,7 +57,9 @@ const anyLogin: PermissionCheck<unknown> = () => null;
 const operate =
   (what: string): PermissionCheck<unknown> =>
   (_message, { rights }) =>
-    rights.operate ? null : `${what}: that needs operate`;
+    rights.operate
+      ? null
+      : `${what}: that needs operate${rights.isOperateWithheld ? ' in a role without a tenant' : ''}`;
 const admin =
   (what: string): PermissionCheck<unknown> =>
   (_message, { rights }) =>

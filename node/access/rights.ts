@@ -15,15 +15,23 @@ export function isUnder(prefix: Key, key: Key): boolean {
 const coversAll = (prefixes: readonly Key[], others: readonly Key[]): boolean =>
   others.every((other) => prefixes.some((prefix) => isUnder(prefix, other)));
 
+/** What one role grants. */
+export interface Grant extends Omit<RoleRecord, 'name'> {
+  /** The role is limited to a tenant, so its `operate`, which shows the keys of all tenants, does not count. */
+  readonly isOperateWithheld?: boolean;
+}
+
 export class Rights {
   readonly admin: boolean;
   readonly operate: boolean;
+  readonly isOperateWithheld: boolean;
   readonly #read: readonly Key[];
   readonly #write: readonly Key[];
 
-  constructor(roles: readonly Omit<RoleRecord, 'name'>[]) {
+  constructor(roles: readonly Grant[]) {
     this.admin = roles.some(({ admin }) => admin);
     this.operate = this.admin || roles.some(({ operate }) => operate);
+    this.isOperateWithheld = roles.some(({ isOperateWithheld }) => isOperateWithheld);
     this.#read = this.admin ? [''] : roles.flatMap(({ read }) => read);
     this.#write = this.admin ? [''] : roles.flatMap(({ write }) => write);
   }

@@ -5,6 +5,7 @@ import { hmac, isSame, keyBytes, saltBytes, type Verifier } from '../../client/w
 import type { Value, Version } from '../../client/wire/messages/transaction.ts';
 import { invariant } from '../invariant.ts';
 import { allRights, noRights, Rights } from './rights.ts';
+import { grantOf, type IsTenant } from './tenant-roles.ts';
 
 /**
  * A client's identity and the credential that proved it. It is valid while the user record contains that credential.
@@ -27,13 +28,13 @@ export class Users {
   readonly #users: ReadonlyMap<string, { readonly user: UserRecord; readonly rights: Rights }>;
   readonly #tokens = new Map<string, SecretIdentity>();
 
-  constructor(version: Version, bytes: Value) {
+  constructor(version: Version, bytes: Value, isTenant: IsTenant = () => false) {
     const record = bytes === null ? firstRecord(new Uint8Array(keyBytes)) : decodeAccess(bytes);
     invariant(typeof record !== 'string', 'an invalid user record was committed');
     this.version = version;
     this.bytes = bytes;
     this.record = record;
-    const roles = new Map(record.roles.map((role) => [role.name, role]));
+    const roles = new Map(record.roles.map((role) => [role.name, grantOf(role, isTenant)]));
     const rightsOf = (user: UserRecord): Rights => new Rights(user.roles.flatMap((name) => roles.get(name) ?? []));
     this.#users = new Map(record.users.map((user) => [user.name, { user, rights: rightsOf(user) }]));
     for (const { name, tokens } of record.users) {

@@ -68,6 +68,7 @@ export class SpaceRules {
   readonly #notices: Pick<NoticeRows, 'isDurable'>;
   /** Consecutive keys are mostly of one space. */
   #last: { readonly prefix: Key; readonly rule: SpaceRule | undefined } | undefined;
+  #onTenantNames: (() => void) | undefined;
 
   constructor(notices: Pick<NoticeRows, 'isDurable'>) {
     this.#notices = notices;
@@ -118,9 +119,20 @@ export class SpaceRules {
     return this.#ruleOfName(key)?.record.isTenant === true && !isIndexKey(key) && familyOf(key) !== null;
   }
 
+  /** Calls the follower whenever `isTenant` has changed for a name. There is one follower. */
+  followTenantNames(follower: () => void): void {
+    this.#onTenantNames = follower;
+  }
+
   /** Takes a version of a record's system key. Only a restore deletes one, while the cluster is closed. */
   follow({ key, version, value }: Notice): void {
     const id = key.slice(spaceKeyPrefix.length);
+    const wasTenant = this.isTenant(id);
+    this.#adopt(id, version, value);
+    if (this.isTenant(id) !== wasTenant) this.#onTenantNames?.();
+  }
+
+  #adopt(id: SpaceId, version: Version, value: Value): void {
     this.#last = undefined;
     if (value === null) return void this.#rules.delete(id);
     const record = decodeSpaceRecord(value);

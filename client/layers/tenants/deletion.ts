@@ -75,7 +75,11 @@ async function requireWholeId(db: Handle, family: TenantFamily, calls: Operation
   if ((await firstKeyIn(router, { from: own, to: `${own}\xff` }, calls)) !== undefined) return;
   // The family's own keys continue with a zero byte.
   const stem = own.slice(0, -1);
-  const longer = await firstKeyIn(router, { from: `${stem}\x01`, to: `${stem}\xff` }, calls);
+  const longer = await firstKeyIn(router, { from: `${stem}\x01`, to: `${stem}\xff` }, calls).catch((error: unknown) => {
+    // The role of this tenant must not learn of others.
+    if (error instanceof DtpError && error.code === 'not-allowed') return undefined;
+    throw error;
+  });
   if (longer === undefined) return;
   const message =
     `tenant: ${inspect(family)} has no rows, but is the beginning of ${inspect(decodeParts(longer)[0])}. ` +

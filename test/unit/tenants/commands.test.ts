@@ -73,6 +73,27 @@ it('lists, counts, watches, exports and deletes the rows of one tenant', async (
   expect(await defined('reindex', 'org/user', '--dry-run')).toMatchObject(prints('to add: 0. Entries to remove: 0'));
 });
 
+it('no command reaches a tenant whose id has a further part', async () => {
+  const { db, user, dtp, defined, exported, moment } = await service();
+  await db.set(user.in('acme', 'eu')(1), { mail: 'old', desk: 1 });
+  const [at, usage] = [await moment(), (await dtp('usage', ...acme)).stdout];
+  await db.set(user.in('acme', 'eu')(1), { mail: 'newer', desk: 1 });
+  await db.set(user.in('acme', 'eu')(2), { mail: 'added', desk: 2 });
+  await db.set(user.in('acme')(1), { mail: 'bob@acme', desk: 1 });
+  const longer = () => db.list([['org', 'acme', 'eu']]).toArray();
+  const before = await longer();
+
+  expect((await dtp('usage', ...acme)).stdout).toBe(usage);
+  expect((await dtp('count', ...acme)).stdout).toBe('2\n');
+  expect((await exported(...acme)).match(/"key"/g)).toHaveLength(2);
+  expect(await dtp('watch', ...acme, '--from', at[1], '--limit', '1')).toMatchObject(prints('bob@acme'));
+  for (const words of [['delete'], ['restore-keys', ...at, ...exactly]])
+    expect(await defined(...words, ...acme)).toMatchObject({ code: 0 });
+  expect(await dtp('erase', ...acme, '--yes')).toMatchObject(prints('2 rows deleted'));
+  expect(await longer()).toEqual(before);
+  expect(await db.reindex(user, { dryRun: true })).toEqual({ rows: 4, added: 0, removed: 0 });
+});
+
 it('refuses a selector that is ambiguous, incomplete or mistyped', async () => {
   const { db, dtp, defined } = await service();
   await db.set([['cart', 'bob'], 'tea'], 1);

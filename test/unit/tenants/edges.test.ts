@@ -1,7 +1,12 @@
 /** Global values and erasures under interruptions, plain selectors and unusual ids. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { featurePrefix, space, tenant } from '../../../client/index.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
+import { fieldsOf } from '../../../client/wire/messages/fields.ts';
+import { Tag } from '../../../client/wire/messages/messages.ts';
+import { Authorizer } from '../../../node/access/authorizer.ts';
 import { strand } from '../../sim/planted/held-keys.ts';
+import { newPath, opened } from '../embedded/helpers.ts';
 import { run, warningsOf } from '../schemas/programs.ts';
 import { found, globalEntries, open, org, tally, ticket, user } from './desk.ts';
 
@@ -174,6 +179,36 @@ it('plain selectors delete neither the rows nor the entries of a tenant', () =>
     ])
       await expect(db.deleteAll(range, { everything: true })).rejects.toMatchObject({ code: 'space-outdated' });
     expect(await db.reindex(user, { dryRun: true })).toEqual({ rows: 1, ...exact });
+  }));
+
+it('the audit log selects exactly one tenant, and the ledger a space in it', async () => {
+  const directory = newPath();
+  const writer = await opened(directory, { audit: { writes: [org('a'), org('a', 'eu')] } });
+  for (const id of [['a'], ['a', 'eu'], ['a', 'us'], ['a2']]) await writer.set(tally.in(...id)(1), 1);
+  await writer.close();
+  const db = await opened(directory);
+  const written = async (prefix) => {
+    const families = [];
+    for await (const { details } of db.auditLog.entries({ prefix, outcome: 'done' }))
+      families.push(details.keys[0][0].join());
+    return families;
+  };
+  expect([await written(org('a')), await written([['org']])]).toEqual([['org,a'], ['org,a', 'org,a,eu']]);
+  await expect(db.ledger.add(org('a'))).rejects.toThrow('a space in the tenant');
+  await db.ledger.add(tally.in('a')());
+});
+
+it('the first write to a space reads no other tenant', () =>
+  run(async ({ db }) => {
+    await db.set(tally.in('other')(1), 1);
+    const received = vi.spyOn(Authorizer.prototype, 'received');
+    onTestFinished(() => received.mockRestore());
+    await db.set(ticket.in('a')(1), open);
+    const ranges = received.mock.calls.flatMap(([, message]) => (message[0] === Tag.range ? fieldsOf(message) : []));
+    const other = encodeKey(tally.in('other')(1));
+    expect(ranges.length).toBeGreaterThan(0);
+    expect(ranges.filter(({ from, to }) => from <= other && other < to)).toEqual([]);
+    expect(await found(db.list(ticket.in('a').by.status.equals('open')))).toEqual(['a:1']);
   }));
 
 it('the cursor of one tenant is refused in another', () =>

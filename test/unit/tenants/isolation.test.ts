@@ -30,7 +30,7 @@ const options = {
 
 async function prepare(db) {
   await db.set(other('secret-id'), { mail: 'taken', team: 'red', note: 'secret' });
-  await db.migrate(counter);
+  await db.set(counter.in('acme', 'secret-region')(1), 1);
 }
 
 const contend = (db, key, callers, alsoWrite?) =>
@@ -126,6 +126,8 @@ it('a tenant’s role is denied all that spans tenants', () =>
       [],
       org('globex'),
       org('acme2'),
+      org('acme', 'eu'),
+      { startsWith: [['org', 'acme']] },
       org('acme\0'),
       user.all,
       { startsWith: featurePrefix('index', 'org/user') },
@@ -137,7 +139,10 @@ it('a tenant’s role is denied all that spans tenants', () =>
       other.by.mail.equals('taken'),
     ];
     const calls = [
-      ...[entry, other('secret-id'), other('absent')].flatMap((key) => [() => ann.get(key), () => ann.delete(key)]),
+      ...[entry, other('secret-id'), other('absent'), user.in('acme', 'eu')(1)].flatMap((key) => [
+        () => ann.get(key),
+        () => ann.delete(key),
+      ]),
       ...[...ranges, ...lookups].flatMap((each) => [
         () => ann.count(each),
         () => ann.first(each),
@@ -148,6 +153,7 @@ it('a tenant’s role is denied all that spans tenants', () =>
       () => ann.usage({ tenant: org('globex') }),
       () => ann.deleteAll(org('globex')),
       () => ann.erase(org('globex')),
+      () => ann.erase(org('acme', 'eu')),
       () => ann.migrate(tenant('org').space('user', { version: 2 }), { dryRun: true }),
       () => ann.migrate(tenant('org').space('user', { version: 2 })),
       () => ann.reindex(user, { dryRun: true }),
@@ -163,6 +169,7 @@ it('a tenant’s role is denied all that spans tenants', () =>
 it('a tenant’s role cannot lift its erasure', () =>
   simulate(options, async ({ db, cluster }) => {
     await prepare(db);
+    await db.set(own(1), {});
     await db.erase(org('acme'));
     const [ann, mark] = [await cluster.connect({ user: 'ann' }), [['org', 'acme'], tenantMark]];
     for (const call of [
@@ -190,6 +197,36 @@ it('a role for one tenant cannot have operate, unlike one for a family or for al
     for (const all of [[], [['org']]])
       await db.access.setRole('new', { read: [all], write: [org('acme')], operate: true });
   }));
+
+it('a role that is older than the tenants is limited to its tenant, also in an open session and after a restart', () => {
+  const roles = {
+    early: { read: [[['org', 'acme']]], write: [[['org', 'acme']]], operate: true },
+    family: { read: [[['cart', 'bob']]], operate: true },
+    all: { read: [[['org']]], write: [org('acme')], operate: true },
+  };
+  const users = { eve: ['early'], bob: ['family'], al: ['all'] };
+  return simulate({ nodes: 1, roles, users }, async ({ db, cluster }) => {
+    const [eve, bob, al] = await Promise.all(Object.keys(users).map((name) => cluster.connect({ user: name })));
+    const watch = eve.watch({ startsWith: [['org', 'acme']] });
+    await watch.ready;
+    await eve.recent();
+    const watched = failureOf(watch.next());
+    const longer = counter.in('acme', 'eu')(1);
+    await db.set(longer, 1);
+    expect(await watched).toMatchObject({ code: 'not-allowed' });
+    const check = async () => {
+      expect(await failureOf(eve.get(longer))).toMatchObject({ code: 'not-allowed' });
+      await expect(eve.recent()).rejects.toThrow('operate in a role without a tenant');
+      expect([await bob.count([['cart', 'bob', 'old']]), await al.get(longer)]).toEqual([0, 1]);
+      await Promise.all([bob.recent(), al.recent()]);
+    };
+    await check();
+    cluster.crash('n1');
+    await cluster.restart('n1');
+    await check();
+    expect(await eve.erase(org('acme'))).toBe(0);
+  });
+});
 
 it('the role of a service for all tenants creates, migrates and erases them', () => {
   const all = [['org'], [['org']], featurePrefix('index', 'org/user')];
