@@ -26,7 +26,8 @@ async function selectorsFor(db: Database, text: string): Promise<Selector[]> {
   if (text === '') return [[]];
   const key = parseKey(text);
   // The index entries of a tenant sort before its rows, and would fill the first pages.
-  if (await isTenant(db, key)) return [{ startsWith: key, start: [key[0] as KeyPart, ''] }];
+  if (await isTenant(db, key))
+    return [{ prefix: key }, { startsWith: key }].map((range) => ({ ...range, start: [key[0] as KeyPart, ''] }));
   return [{ startsWith: key }, { prefix: key }, ...(typeof key === 'string' ? [{ startsWith: [[key]] }] : [])];
 }
 

@@ -70,6 +70,8 @@ it('a tenant’s role exports, imports, restores and browses its tenant, and lea
   const dashboard = new Api(ann);
   const { body } = await dashboard.answer('keys', 'prefix=[["org","acme"]]');
   expect(body.rows.map(({ key }) => key)).toEqual(['[["org","acme"],"user",1]', '[["org","acme"],"user",2]']);
+  await db.set(user.in('acme', 'eu')(1), {});
+  expect((await new Api(db).answer('keys', 'prefix=[["org","acme"]]')).body.rows).toEqual(body.rows);
   const { transaction } = await db.set(user.in('globex')(2), {});
   for (const request of [
     'keys?',
