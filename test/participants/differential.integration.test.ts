@@ -299,7 +299,7 @@ describe.each(['postgres', 'mysql'])('on %s', (dialect) => {
     expect(await run(update, 'SELECT abs(1)', read)).toBe('ran');
     expect(await run(read, update)).toBe('ran');
     expect(await run(read, update, read)).toBe('refused');
-    expect(await run(`${read} FOR UPDATE`, update)).toBe('refused');
+    expect(await run(`${read} FOR UPDATE`, update, update)).toBe('refused');
   });
 
   it('Knex cancels at its timeout, and settles executionPromise with the transaction', async () => {

@@ -96,6 +96,13 @@ export const steps = {
   writeAfterNews: writeAfter('UPDATE news SET n = 0'),
   writeAfterOtherNews: writeAfter('UPDATE news SET n = 1'),
   deposit: (orm, on) => orm.query(on, 'UPDATE accounts SET n = n + 5 WHERE id = 10').then(() => {}),
+  withdraw: (orm, on) => orm.query(on, 'UPDATE accounts SET n = n - 5 WHERE id = 40').then(() => {}),
+  lockAccount: (orm, on) => orm.query(on, 'SELECT n FROM accounts WHERE id = 20 FOR UPDATE'),
+  readAccount: (orm, on) => orm.query(on, 'SELECT n FROM accounts WHERE id = 20'),
+  readAccounts: (orm, on) => orm.query(on, 'SELECT id, n FROM accounts ORDER BY id'),
+  creditOutside: (orm, _, id, root) => orm.query(root, 'UPDATE accounts SET n = n + 3 WHERE id = 30').then(() => {}),
+  balanceOutside: (orm, _, id, root) => orm.query(root, 'SELECT n FROM accounts WHERE id = 90'),
+  settingsOutside: (orm, _, id, root) => steps.readSettings(orm, root),
   insertBook: (orm, on, id) => orm.query(on, `INSERT INTO books (id) VALUES ('${id}')`).then(() => {}),
   otherAccountBeside: (orm, on) =>
     orm.nest(on, (inner) =>
@@ -188,6 +195,30 @@ export const unaffectedSteps = [
   ...Object.keys(steps).filter((step) => /^busy|^other/.test(step)),
 ];
 const unaffectedPrograms = fc.array(fc.constantFrom(...unaffectedSteps), { minLength: 3, maxLength: 8, size: 'max' });
+
+/** What a nested transaction does before and after it awaits statements on the outer object, and those statements. */
+const awaiting = {
+  before: ['deposit', 'lockAccount', 'readAccount', 'insert'],
+  settings: ['setLocal', 'setConfig', 'setComputed', 'setInFunction'],
+  outside: ['creditOutside', 'creditOutside', 'balanceOutside', 'insertOutside'],
+};
+
+function awaitingPrograms(dialect) {
+  const some = (...names) => fc.array(fc.constantFrom(...names), { minLength: 1, maxLength: 2 });
+  const { before, settings, outside } = awaiting;
+  const bodies = [
+    fc.tuple(some(...before), some(...outside), some('insertBook', 'withdraw', 'deposit', 'readAccount')),
+  ];
+  if (dialect === 'postgres')
+    bodies.push(
+      fc.tuple(some(...settings), some(...before), some(...outside, 'settingsOutside'), some('readSettings')),
+    );
+  const transaction = fc.record({
+    body: fc.oneof(...bodies).map((parts) => parts.flat()),
+    isDeclined: fc.constantFrom(false, false, true),
+  });
+  return fc.tuple(fc.constantFrom([], 'count', 'creditOutside'), transaction, fc.constant('readAccounts'));
+}
 
 const settingOf = {
   setLocal: 'app.tenant',
@@ -291,6 +322,9 @@ export function compareWithReferences(setUp, seeds: readonly number[], modes) {
       if (seed % 3 === 0) await run(indirectPrograms, 1_000 * seed + name.charCodeAt(1));
       if (seed % 3 === 1 && poolUsers.includes(name)) await run(unaffectedPrograms, 1_000 * seed + name.charCodeAt(1));
     }
+    const sampling = { seed: seeds[0] + name.charCodeAt(1), numRuns: seeds.length, unbiased: true };
+    for (const program of poolUsers.includes(name) ? fc.sample(awaitingPrograms(dialect), sampling) : [])
+      await expectReference(await setUp(name, dialect, { ...options, isHurried: true }), program);
     // Programs that fail in both places compare little.
     expect(finished).toBeGreaterThanOrEqual(seeds.length / 4);
   });

@@ -13,6 +13,16 @@ export function testPoolReads(setUp, modes) {
       expect(await expectReference(orm, program)).toBe(true);
     });
 
+    it('runs the outer statements that a nested transaction awaits', async () => {
+      const orm = await setUp(name, dialect, { ...options, isHurried: true });
+      const transfer = { body: ['deposit', 'creditOutside', 'creditOutside', 'withdraw'] };
+      const tenant = {
+        body: ['setLocal', 'settingsOutside', 'readSettings', 'setConfig', 'insertOutside', 'readSettings'],
+      };
+      const program = [...(dialect === 'postgres' ? [tenant, 'readSettings'] : []), transfer, transfer, 'readAccounts'];
+      expect(await expectReference(orm, program)).toBe(true);
+    });
+
     it('is not misled by a result that its own earlier write has made equal to the committed one', async () => {
       const orm = await setUp(name, dialect, { ...options, isHurried: true });
       const remove = (on) => async (inner) => (await orm.query(inner, 'DELETE FROM authors'), steps.count(orm, on));
@@ -28,8 +38,78 @@ export function testPoolReads(setUp, modes) {
     });
   });
 
+  testOvertaking(setUp);
   testRowChecks(setUp);
   testSessions(setUp);
+}
+
+function testOvertaking(setUp) {
+  const options = { isolation: 'read committed', isHurried: true };
+
+  it.each(['postgres', 'mysql'])(
+    'on %s, an outer write never mixes with the rows of an open transaction',
+    async (dialect) => {
+      const orm = await setUp('Kysely', dialect, options);
+      const add = (on, id) =>
+        on
+          .updateTable('accounts')
+          .set((sql) => ({ n: sql('n', '+', 1) }))
+          .where('id', '=', id)
+          .execute();
+      const send = (on, part) => (typeof part === 'number' ? add(on, part) : orm.query(on, part));
+      const run = (before, outside, after) =>
+        orm
+          .joined((on) =>
+            orm
+              .nest(on, async (inner) => {
+                await send(inner, before).then(() => send(on, outside));
+                await send(inner, after);
+              })
+              .catch(() => {}),
+          )
+          .then(() => 'ran', textOf);
+      expect(await run(10, 10, 10)).toContain('cannot isolate them');
+      expect(await run('SELECT n FROM accounts WHERE id = 10 FOR UPDATE', 10, 10)).toContain('cannot isolate them');
+      expect(await run('INSERT INTO accounts VALUES (50, 0)', 50, 50)).toContain('cannot isolate them');
+      expect(await run(10, 'UPDATE accounts SET n = 7 WHERE n = 1', 'SELECT 1')).toContain('cannot isolate them');
+      const copy = 'UPDATE counter SET n = (SELECT count(*) FROM accounts)';
+      expect(await run('DELETE FROM accounts WHERE id = 10', copy, 'SELECT 1')).toContain('cannot isolate them');
+      expect(await run(10, 30, 'SELECT missing')).toContain('would undo their work');
+      expect(await run(10, 30, 10)).toBe('ran');
+      expect((await orm.elsewhere('SELECT n FROM accounts ORDER BY id')).map(({ n }) => n)).toEqual([2, 0, 1, 0, 0]);
+    },
+  );
+
+  it('at serializable, an outer write that forms a cycle with the open transaction is refused', async () => {
+    const orm = await setUp('Kysely', 'postgres', { isolation: 'serializable', prepare: false, isHurried: true });
+    const skew = (on) => async (inner) => {
+      await orm.query(inner, 'SELECT id FROM accounts WHERE n = 1');
+      await orm.query(on, 'UPDATE accounts SET n = 1 WHERE n = 0');
+      await orm.query(inner, 'INSERT INTO accounts VALUES (50, 0)');
+    };
+    expect(await orm.joined((on) => orm.nest(on, skew(on))).catch(textOf)).toContain('cannot isolate them');
+  });
+
+  it('a role and a tenant do not reach an awaited transaction, and survive its rollback', async () => {
+    const orm = await setUp('Drizzle', 'postgres', options);
+    const seen = [];
+    const look = async (on) =>
+      seen.push(
+        (await orm.query(on, "SELECT concat(current_user, '/', current_setting('app.tenant', true)) AS who"))[0].who,
+      );
+    const second = async (inner) => {
+      await look(inner).then(() => steps.setLocal(orm, inner, 'bob'));
+      await look(inner).then(() => Promise.reject(new Error('declined')));
+    };
+    await orm.joined(async (on) => {
+      await orm.nest(on, async (inner) => {
+        await orm.query(inner, 'SET LOCAL ROLE pg_monitor').then(() => steps.setLocal(orm, inner, 'ann'));
+        await orm.nest(on, second).catch(() => look(inner));
+      });
+      await look(on);
+    });
+    expect(seen).toEqual(['postgres/', 'postgres/bob', 'pg_monitor/ann', 'postgres/']);
+  });
 }
 
 function testRowChecks(setUp) {

@@ -65,6 +65,34 @@ it.each(['postgres', 'mysql'])('on %s, a query never sees the write of an open t
   expect(answered).toBeGreaterThan(3);
 });
 
+it.each(['read committed', 'repeatable read'])(
+  'at %s, an awaited write has the result that it has on a pool',
+  async (isolation) => {
+    const orm = await setUp('Kysely', 'postgres', { isolation, isHurried: true });
+    const outer = writeOf(
+      condition.map((each) => `id > 20 AND (${each})`),
+      50,
+    );
+    let answered = 0;
+    for (const texts of sample(writeOf(fc.constantFrom('id = 10', 'id = 20'), 25), outer, fc.oneof(query, ownWrite))) {
+      const body = (on) => async (inner) => {
+        await orm.query(inner, texts[0]).then(() => orm.query(on, texts[1]));
+        return orm.query(inner, texts[2]);
+      };
+      const work = (on) => orm.nest(on, body(on), isolation);
+      const resultOf = async (run) => [
+        await orm.reset().then(run),
+        await orm.elsewhere('SELECT * FROM accounts ORDER BY id'),
+      ];
+      const outcome = await resultOf(() => orm.joined(work).catch(textOf));
+      if (outcome[0].includes('cannot isolate them')) continue;
+      expect(outcome, `${texts}`).toEqual(await resultOf(() => work(orm.outside)));
+      answered++;
+    }
+    expect(answered).toBeGreaterThan(15);
+  },
+);
+
 it('concurrent calls update their own rows of one table, and a shared one', async () => {
   const orm = await setUp('Kysely', 'postgres', { isolation: 'repeatable read' });
   await orm.elsewhere(`

@@ -57,6 +57,24 @@ export function withLocks(text: string, clause: string): string | undefined {
   return result + text.slice(copied);
 }
 
+const simpleTarget = new RegExp(
+  String.raw`^\s*(?:update(?<updated>\s+\S+\s+)set\b.*?|(?:delete|select\b.*?)\sfrom(?<read>\s+\S+\s+))\bwhere\b(?<condition>.*?)` +
+    String.raw`(?:\bfor\s+(?:update|share)|\block\s+in\s+share\s+mode)?[\s;]*$`,
+  'dis',
+);
+
+/** A query for the rows of an update, delete or locking read. Undefined unless it has one table, and a condition without side effects. */
+export function selectRowsOf(statement: string): string | undefined {
+  const text = withoutComments(statement);
+  const code = text.replaceAll(inertText, (inert) => '_'.repeat(inert.length));
+  const { updated, read = updated, condition } = simpleTarget.exec(code)?.indices?.groups ?? {};
+  if (read === undefined || condition === undefined || /\S\s*\bselect\b/i.test(code)) return undefined;
+  const isComplex = /[@;]|\b(?:(?!(?:and|or|not|in)\b)\w+\s*\(|(?:order|group|having|limit|returning|for|lock)\b)/i;
+  return isComplex.test(code.slice(...condition))
+    ? undefined
+    : `SELECT * FROM ${text.slice(...read)} WHERE ${text.slice(...condition)}`;
+}
+
 /** Selects the tables and views with these names, in the current database and in `schemas`. Both are lists of literals. */
 export const selectTables = (names: string, schemas: string): string => `
   SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE FROM information_schema.TABLES

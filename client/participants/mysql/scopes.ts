@@ -1,11 +1,12 @@
 /** What nested transactions need of MySQL and MariaDB. */
 import { isDeepStrictEqual } from 'node:util';
 import type { PoolConnection, TypeCast } from 'mysql2/promise';
-import type { RowState } from '../nesting/fresh-reads.ts';
+import { hasSnapshot, type RowState } from '../nesting/fresh-reads.ts';
 import type { Definition, Effect } from '../nesting/indirect-use.ts';
-import { selectDefinitions, selectTables, takesSnapshot, withoutComments, withLocks } from './reads.ts';
-import type { SavepointHost, Scope, Statement } from '../nesting/savepoints.ts';
-import type { Query } from '../nesting/spare-reads.ts';
+import { selectDefinitions, selectRowsOf, selectTables, takesSnapshot, withoutComments, withLocks } from './reads.ts';
+import type { SavepointHost, Scope, Statement } from '../nesting/host.ts';
+import type { WriteOrder } from '../nesting/overtaking-writes.ts';
+import type { OpenWrites, Query } from '../nesting/spare-reads.ts';
 import { isWriting, traitsOf } from '../nesting/statement-traits.ts';
 
 export interface MysqlBranch {
@@ -55,6 +56,7 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
   readonly sharedSnapshot: boolean;
   readonly hasOwnIsolation: boolean;
   readonly setsRunningTransaction = false;
+  readonly writesIgnoreSnapshot = true;
   readonly takesSnapshot = takesSnapshot;
   readonly #connection: PoolConnection;
   readonly #branch: MysqlBranch;
@@ -132,6 +134,45 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
         return 'outdated';
     }
     return 'current';
+  }
+
+  /** A write waits for every uncommitted row that it meets. Only below repeatable read can a scan or subquery pass one. */
+  async orderOf(write: Query, effects: readonly Effect[], open: OpenWrites | undefined): Promise<WriteOrder> {
+    const own = await this.#lockRowsOf(write);
+    if (own !== undefined && open !== undefined && (await this.#areOtherRows(own.rows, effects, open)))
+      return own.isByKey ? 'disjoint' : 'after';
+    const waits = own?.isByKey === true || !/^update\b|\b(?:select|join|using)\b/.test(traitsOf(write.text).words);
+    return waits || hasSnapshot(await this.isolation()) ? 'after' : 'unknown';
+  }
+
+  /** The server does not show who has written a row. But a unique key finds the row of an earlier statement again. */
+  async #areOtherRows(rows: readonly unknown[], effects: readonly Effect[], open: OpenWrites): Promise<boolean> {
+    const [direct, view] = effects.filter(({ isInCode }) => isInCode !== true);
+    const usesTable = ({ tables }: Effect): boolean => tables?.some((table) => direct?.tables?.includes(table)) ?? true;
+    if (view !== undefined || open.effects.some((each) => usesTable(each) && (each.kind === 'insert' || 'sql' in each)))
+      return false;
+    for (const query of open.queries.filter(({ text }) => usesTable(traitsOf(text)))) {
+      const other = await this.#lockRowsOf(query);
+      if (other?.isByKey !== true || rows.some((row) => isDeepStrictEqual(row, other.rows[0]))) return false;
+    }
+    return true;
+  }
+
+  async #lockRowsOf({ text, values }: Query): Promise<{ rows: unknown[]; isByKey: boolean } | undefined> {
+    const select = selectRowsOf(this.#connection.format(text, values as never));
+    if (select === undefined) return undefined;
+    const locking = `${select} LIMIT ${comparedRowsMax + 1} FOR UPDATE`;
+    const rows = await bytesIn(this.#connection, { text: locking });
+    if (rows.length !== 1) return rows.length > comparedRowsMax ? undefined : { rows, isByKey: false };
+    const plan = await rowsIn(this.#connection, `EXPLAIN FORMAT=JSON ${locking}`);
+    return {
+      rows,
+      isByKey:
+        plan
+          .join()
+          .match(/(?<="access_type": ")\w+/g)
+          ?.join() === 'const',
+    };
   }
 
   async #onSpare(query: Query, level: string, limitMs: number): Promise<unknown> {

@@ -1,6 +1,6 @@
 /** Finds the tables that a statement uses without naming them: through views, functions, triggers and cascading foreign keys. */
 import type { Guard } from '../sql-driver.ts';
-import { traitsOf, type Traits } from './statement-traits.ts';
+import { isLocalSetting, traitsOf, type Traits } from './statement-traits.ts';
 
 /**
  * SQL that runs when a statement uses the name. It is null if the user may not see it.
@@ -27,7 +27,13 @@ const namesIn = ({ tables, words }: Traits): string[] => [
 
 /** Statements with the same result have the same effects. */
 export const shapeOf = (traits: Traits): string =>
-  JSON.stringify([traits.kind, traits.tables, traits.words.includes('collate'), ...new Set(namesIn(traits))]);
+  JSON.stringify([
+    traits.kind,
+    traits.tables,
+    traits.words.includes('collate'),
+    isLocalSetting(traits),
+    ...new Set(namesIn(traits)),
+  ]);
 
 /** It serves one branch, so that a migration cannot outdate it. */
 export class IndirectUse {

@@ -6,15 +6,17 @@
  * its borrower. The transaction object of an ORM is one borrower, whose nested transactions are the ORM's own: see orms/nesting.ts.
  */
 import assert from 'node:assert';
-import { FreshReads, hasSnapshot, type SnapshotHost } from './fresh-reads.ts';
+import { FreshReads, hasSnapshot } from './fresh-reads.ts';
+import { transactionFailed, type SavepointHost, type Scope, type Statement } from './host.ts';
+import { isRowWrite, OvertakingWrites } from './overtaking-writes.ts';
 import { IndirectUse, shapeOf } from './indirect-use.ts';
 import type { OrmNested } from '../lender.ts';
-import { enclosingLevels, OrmNesting, runInLevel, untrack, type Level, type LocalSettings } from '../orms/nesting.ts';
-import { SessionLocks, type LockHost } from './session-locks.ts';
-import { SpareReads, writesMax, type OpenWork, type SpareHost } from './spare-reads.ts';
+import { enclosingLevels, OrmNesting, runInLevel, untrack, type Level } from '../orms/nesting.ts';
+import { SessionLocks } from './session-locks.ts';
+import { SpareReads, writesMax, type OpenWork, type Sent } from './spare-reads.ts';
 import type { Guard } from '../sql-driver.ts';
 import { conflicts, harmless, isSavepointCommand, isUnaffected, isWriting } from './statement-traits.ts';
-import { traitsOf, withoutAssumedTables, type Traits } from './statement-traits.ts';
+import { isLocalSetting, takesLock, traitsOf, withoutAssumedTables, type Traits } from './statement-traits.ts';
 import { StatementTurns, type Access } from './statement-turns.ts';
 
 const levels = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'];
@@ -22,52 +24,6 @@ const modes = `(?: read (?:write|only),?)?(?: isolation level (${levels.join('|'
 const commandPattern = new RegExp(
   `^(begin|start|set(?= transaction)|commit|end|rollback|abort)(?: work| transaction)?${modes}$`,
 );
-/** PostgreSQL's error for every statement after a failed one. */
-export const transactionFailed = '25P02';
-
-export interface Statement<Result> {
-  readonly text: string;
-  readonly values?: unknown;
-  /** In lower case with single spaces, or empty if it is no transaction command. */
-  readonly command: string;
-  /** It comes from the transaction object of an ORM, which does not expect a pool. */
-  readonly isOfOrm: boolean;
-  send(text: string): Promise<Result>;
-}
-
-/** The savepoint of one nested transaction, with all else that must end with it. */
-export interface Scope {
-  /** It has changed settings, which would apply to the statements of others. */
-  readonly hasSettings?: boolean;
-  /** It sees each statement first. */
-  prepareFor?(statement: Statement<unknown>): Promise<void>;
-  /** False if an earlier statement has aborted it. `isLast`: no later savepoint is in use. `isAlone`: no other is. */
-  commit(isLast: boolean, isAlone: boolean): Promise<boolean>;
-  rollBack(): Promise<unknown>;
-}
-
-export interface SavepointHost<Result> extends SnapshotHost, LockHost, SpareHost {
-  /** The participant has the option `isolation`. */
-  readonly hasOwnIsolation: boolean;
-  /** SET TRANSACTION applies to the running transaction, and not to the next one. */
-  readonly setsRunningTransaction: boolean;
-  /** The application may still lock a table before the snapshot, so no query of the client's own may run. */
-  readonly awaitsSnapshot?: boolean;
-  /** Of the branch. */
-  isolation(): Promise<string>;
-  /** Changes the level of the branch, unless it has done work. */
-  trySetIsolation(level: string): Promise<void>;
-  /** For a nested transaction of an ORM, if the server has local settings. */
-  localSettings?(): LocalSettings;
-  open(savepoint: string, isReadOnly: boolean): Promise<Scope>;
-  /** What the driver returns for this command. */
-  resultOf(command: string): Result;
-  /** It sees each statement first, and may refuse it. Resolves to the text to send. */
-  before(statement: Statement<unknown>, isNested: boolean): Promise<string>;
-  onError?(text: string, error: unknown): void;
-  /** The start of a nested statement that must run before any query of the client's own, if there is one. */
-  leadOf?(text: string): Statement<Result> | undefined;
-}
 
 interface Modes {
   level?: string | undefined;
@@ -96,7 +52,9 @@ interface Nested extends Modes, OpenWork {
   /** Writes before it are guarded by a session lock. */
   followsGuardedWrite?: boolean;
   /** From the first statement that has overtaken it: the writes of those that its own snapshot would not show. */
-  hidden?: Traits[];
+  hidden?: Sent[];
+  /** From the first write to its tables that has overtaken it: the statements that count as following its commit, by shape. */
+  later?: Map<string, Traits>;
 }
 
 /** A statement with what is known about its origin. */
@@ -109,6 +67,8 @@ interface Call<Result> {
   agreedAt?: number;
   /** It did not. Comparing again would delay the nested transaction at each of its pauses. */
   hasDiffered?: boolean;
+  /** It has waited in vain, and no other statement can run. */
+  isOverdue?: boolean;
 }
 
 function callOf<Result>(borrower: Borrower, statement: Statement<Result>, enclosing: ReadonlySet<Level>): Call<Result> {
@@ -116,6 +76,22 @@ function callOf<Result>(borrower: Borrower, statement: Statement<Result>, enclos
   let known: Traits | undefined;
   const traits = (): Traits => (known ??= isOfOrm && isSavepointCommand(text) ? harmless : traitsOf(text));
   return { borrower, statement, enclosing, traits };
+}
+
+/** A loop may fill one array again for each statement. */
+function sentOf({ statement: { text, values }, traits }: Call<unknown>): Sent {
+  return { text, values: Array.isArray(values) ? values.slice() : values, traits: traits() };
+}
+
+const hasSettings = ({ scope }: Nested): boolean => scope?.settings?.hasSettings === true;
+
+/** Whether its modes or settings would apply to the statements of others. In MySQL, SET LOCAL changes the session. */
+function imposesModes({ isReadOnly, scope, statements }: Nested): boolean {
+  const settings = scope?.settings;
+  return (
+    isReadOnly === true ||
+    (settings ? settings.hasSettings && !settings.isSuspended : [...statements.values()].some(isLocalSetting))
+  );
 }
 
 /** The rollback that must follow ends the settings too. */
@@ -140,6 +116,7 @@ export class Savepoints<Result> {
   #savepoints = 0;
   #sent = 0;
   readonly #spare: SpareReads;
+  readonly #writes: OvertakingWrites;
   #level: string | undefined;
   readonly #indirect: IndirectUse;
   readonly #reads: FreshReads;
@@ -151,9 +128,10 @@ export class Savepoints<Result> {
     this.#guard = guard;
     this.#indirect = new IndirectUse(guard, (names) => host.definitions(names, 'overlap'));
     this.#spare = new SpareReads(host, guard, this.#indirect);
+    this.#writes = new OvertakingWrites(host, guard, this.#indirect);
     this.#reads = new FreshReads(host, guard);
     this.#locks = new SessionLocks(host, guard);
-    this.#turns = new StatementTurns(guard, () => guard.refuse(overlapProblem, overlapAdvice));
+    this.#turns = new StatementTurns(guard, () => this.#refuseOverlap());
     guard.checkEnd = () => {
       if (this.#openCount > 0 || this.#orms.hasRunningCallback)
         throw guard.refuse(
@@ -178,7 +156,8 @@ export class Savepoints<Result> {
     const isConcurrent = this.#turns.current === borrower || this.#turns.isWaiting(borrower);
     const call = callOf(borrower, statement, enclosingLevels());
     const access = (): Access => (verb === undefined ? this.#accessOfCall(call) : 'free');
-    const inspect = async (): Promise<unknown> => access() === 'conflicting' && this.#inspect(call);
+    const inspect = async (isFinal: boolean): Promise<unknown> =>
+      access() === 'conflicting' && this.#inspect(call, isFinal);
     return this.#turns.run(borrower, { access, inspect, isOfTransaction: borrower.open.length > 0 }, async () => {
       // The branch may have ended while the statement waited.
       this.#guard.check();
@@ -232,10 +211,25 @@ export class Savepoints<Result> {
     );
   }
 
-  #accessOfCall({ borrower, enclosing, traits, agreedAt }: Call<Result>): Access {
+  #accessOfCall(call: Call<Result>): Access {
+    const { borrower, enclosing, traits, agreedAt, isOverdue } = call;
     if (agreedAt === this.#sent) return 'independent';
     const starts = borrower.open.some(({ scope }) => scope === undefined);
-    return starts ? this.#accessOfStart(borrower, enclosing, traits) : this.#accessOf(borrower, traits);
+    const access = starts ? this.#accessOfStart(borrower, enclosing, traits) : this.#accessOf(borrower, traits);
+    if (access === 'free') return access;
+    const others = this.#othersOf(borrower);
+    if (this.#started.some(hasSettings) && !this.#maySuspend(call)) return 'conflicting';
+    if (access !== 'conflicting' || !isRowWrite(traits()) || this.#orms.accessOf(enclosing) !== 'free') return access;
+    if (others.some(imposesModes)) return access;
+    return isOverdue === true || others.every(({ later }) => later !== undefined) ? 'independent' : access;
+  }
+
+  /** A rollback to a later savepoint would undo the suspension or its end. */
+  #maySuspend({ borrower, statement }: Call<Result>): boolean {
+    const others = this.#othersOf(borrower);
+    if (!others.some(hasSettings) && !this.#started.some(({ scope }) => scope?.settings?.isSuspended)) return true;
+    const isOfOrm = statement.isOfOrm || this.#orms.innermost !== undefined;
+    return !isOfOrm && others.every((nested, i) => nested === this.#started[i]);
   }
 
   #accessOfStart(borrower: Borrower, enclosing: ReadonlySet<Level>, traits: () => Traits): Access {
@@ -256,8 +250,9 @@ export class Savepoints<Result> {
     return (['conflicting', 'overtaking', 'independent'] as const).find((each) => accesses.includes(each)) ?? 'free';
   }
 
-  #accessBeside({ scope, isReadOnly, statements, level = this.#level }: Nested, traits: Traits): Access {
-    if (scope?.hasSettings === true || isReadOnly === true) return 'conflicting';
+  #accessBeside(nested: Nested, traits: Traits): Access {
+    const { statements, level = this.#level } = nested;
+    if (imposesModes(nested)) return 'conflicting';
     const holdsForAll = (
       test: (own: Traits, other: Traits) => boolean,
       as = (each: Traits): Traits => each,
@@ -267,7 +262,7 @@ export class Savepoints<Result> {
       return wanted !== undefined && done?.every((own) => wanted.every((other) => test(own, other))) === true;
     };
     const isIndependent = (own: Traits, other: Traits): boolean => !conflicts(own, other, hasSnapshot(level));
-    if (holdsForAll(isIndependent)) return 'independent';
+    if (!hasSettings(nested) && holdsForAll(isIndependent)) return 'independent';
     // The server finds no serialization anomaly within one connection.
     const mayOvertake = holdsForAll(level === 'serializable' ? isIndependent : isUnaffected, withoutAssumedTables);
     return mayOvertake ? 'overtaking' : 'conflicting';
@@ -281,34 +276,63 @@ export class Savepoints<Result> {
   }
 
   /** A transaction that others have overtaken may go on only if their work cannot change its result. */
-  async #checkOrder({ statement, enclosing, traits }: Call<Result>, own: readonly Nested[]): Promise<void> {
+  async #checkOrder(call: Call<Result>, own: readonly Nested[]): Promise<void> {
+    const { statement, enclosing, traits } = call;
     if (isSavepointCommand(statement.text)) return;
     const conflictsWith = (texts: readonly string[]): Promise<boolean> =>
       this.#conflicts(texts.map(traitsOf), traits());
     const hidden = own.flatMap((nested) => nested.hidden ?? []);
     const keepsOrder = await this.#orms.keepsOrder(enclosing, statement.text, own.length > 0, conflictsWith);
-    if (!keepsOrder || (hidden.length > 0 && (await this.#conflicts(hidden, traits()))))
-      throw this.#guard.refuse(overlapProblem, overlapAdvice);
+    const meets = async (earlier: Traits[]): Promise<boolean> =>
+      earlier.length > 0 && this.#conflicts(earlier, traits());
+    if (!keepsOrder || (await meets(own.flatMap(({ later }) => [...(later?.values() ?? [])]))))
+      throw this.#refuseOverlap();
+    if (!(await meets(hidden.map((each) => each.traits)))) return;
+    const canCheck = !own.some(({ scope }) => scope?.settings?.affectsPlans);
+    if (!canCheck || !(await this.#writes.isUnaffected(sentOf(call), hidden))) throw this.#refuseOverlap();
   }
 
-  #noteBeside(nested: Nested, traits: Traits): void {
+  async #noteBeside(call: Call<Result>, others: readonly Nested[]): Promise<void> {
+    const traits = call.traits();
+    if (isRowWrite(traits))
+      await this.#indirect.load([traits, ...others.flatMap(({ statements }) => [...statements.values()])]);
     const effects = this.#indirect.known([traits]);
     const isReading = effects?.every(({ kind, tables }) => kind === 'read' || tables?.length === 0) === true;
-    nested.isMixed ||= !isReading;
-    if (this.#accessBeside(nested, traits) !== 'overtaking') return;
-    nested.hidden ??= [];
-    if (!isReading && hasSnapshot(nested.level ?? this.#level)) nested.hidden.push(traits);
+    for (const nested of others) {
+      const { level = this.#level, statements } = nested;
+      const access = this.#accessBeside(nested, traits);
+      nested.isMixed ||= !isReading;
+      if (access === 'conflicting' && isRowWrite(traits)) {
+        const order = await this.#writes.orderOf(sentOf(call), nested);
+        if (order === 'unknown') throw this.#refuseOverlap();
+        nested.later ??= new Map();
+        if (order === 'after') nested.later.set(shapeOf(traits), traits);
+      }
+      if (nested.later?.size) nested.later.set(shapeOf(traits), traits);
+      if (access !== 'overtaking' && nested.later === undefined) continue;
+      nested.hidden ??= [];
+      const hasRead = [...statements.values()].some(({ words }) => this.#host.takesSnapshot(words));
+      if (!isReading && hasRead && hasSnapshot(level)) nested.hidden.push(sentOf(call));
+    }
   }
 
   /** After a failure the statement counts as conflicting. */
-  async #inspect(call: Call<Result>): Promise<void> {
-    if (this.#host.awaitsSnapshot === true) return;
+  async #inspect(call: Call<Result>, isFinal: boolean): Promise<void> {
+    if ((this.#host.awaitsSnapshot === true && !isFinal) || !this.#maySuspend(call)) return;
     try {
       const { borrower, statement, traits } = call;
+      if (this.#host.awaitsSnapshot === true) {
+        await this.#host.takeSnapshot?.();
+        this.#reads.note('SELECT');
+        for (const nested of this.#started) nested.hasOldSnapshot = this.#reads.isOld(this.#level);
+      }
       await this.#indirect.load([traits(), ...this.#started.flatMap(({ statements }) => [...statements.values()])]);
+      const withSettings = this.#othersOf(borrower).filter(hasSettings);
+      for (const { scope } of withSettings.toReversed()) await scope?.settings?.setSuspended(true);
+      call.isOverdue = isFinal;
       const isAlone = [...borrower.within, ...borrower.open].every(({ isOpen }) => !isOpen);
-      if (!isAlone || this.#started.some(({ scope }) => scope?.hasSettings === true)) return;
-      if (call.hasDiffered === true || this.#accessOfCall(call) !== 'conflicting') return;
+      if (!isAlone || call.hasDiffered === true) return;
+      if (withSettings.length === 0 && this.#accessOfCall(call) !== 'conflicting') return;
       call.hasDiffered = !(await this.#spare.agree(statement, traits(), this.#started));
       if (!call.hasDiffered) call.agreedAt = this.#sent;
     } catch (error) {
@@ -337,6 +361,7 @@ export class Savepoints<Result> {
       ...wanted,
       statements: new Map(),
       writes: [],
+      locks: [],
       isOpen: true,
       isMixed: false,
     });
@@ -354,8 +379,9 @@ export class Savepoints<Result> {
     borrower.hasFailedCommit = false;
     this.#sent++;
     if (this.#orms.note(enclosing) && /^\s*rollback\b/i.test(statement.text)) throw this.#refuseRollback();
-    for (const other of others) this.#noteBeside(other, traits());
     try {
+      for (const { scope } of own) await scope?.settings?.setSuspended(false);
+      if (others.length > 0) await this.#noteBeside(call, others);
       let text = await this.#host.before(statement, innermost !== undefined);
       const lead = isNested ? this.#host.leadOf?.(text) : undefined;
       if (lead !== undefined) await this.#send(callOf(borrower, lead, enclosing));
@@ -376,10 +402,18 @@ export class Savepoints<Result> {
       await this.#orms.innermost?.settings?.prepareFor(statement);
       this.#reads.note(text);
       this.#spare.note(statement.text, outermost);
-      const send = (): Promise<Result> => statement.send(text);
+      const sendText = (): Promise<Result> => statement.send(text);
+      const overtakes = others.some(({ hidden }) => hidden !== undefined) && isRowWrite(traits());
+      const isVisible = !isNested && !(overtakes && /\bdo\s+update\b/.test(traits().words));
+      const send = (): Promise<Result> =>
+        (overtakes ? this.#host.sendOvertaking?.(sendText, isVisible) : undefined) ?? sendText();
       // On a pool too, a transaction that releases a lock has not committed its own writes.
       const place = { isNested, mayRelease: outermost?.followsGuardedWrite === false };
-      return await (statement.isOfOrm ? send() : this.#locks.around(statement, traits, place, send));
+      const result = await (statement.isOfOrm ? send() : this.#locks.around(statement, traits, place, send));
+      for (const other of overtakes && this.#level === 'serializable' ? others : [])
+        if (other.later?.size === 0 && !(await this.#writes.mayPrecede(sentOf(call), other)))
+          other.later.set(shapeOf(traits()), traits());
+      return result;
     } catch (error) {
       this.#host.onError?.(statement.text, error);
       // In PostgreSQL, it has aborted their savepoints too.
@@ -389,7 +423,7 @@ export class Savepoints<Result> {
   }
 
   async #enter(nested: Nested, call: Call<Result>): Promise<void> {
-    const [{ text, values }, traits] = [call.statement, call.traits()];
+    const traits = call.traits();
     if (nested.scope === undefined) {
       this.#orms.overtake(call.enclosing);
       this.#level = await this.#host.isolation();
@@ -400,9 +434,11 @@ export class Savepoints<Result> {
     }
     if (nested.isMixed && /\brollback\b/.test(traits.words)) throw this.#refuseRollback();
     nested.statements.set(shapeOf(traits), traits);
-    // A loop may fill one array again for each statement.
-    if (traits.kind === 'write' && !isSavepointCommand(text) && nested.writes.length < writesMax)
-      nested.writes.push({ text, values: Array.isArray(values) ? values.slice() : values });
+    const isWrite = traits.kind === 'write' && !isSavepointCommand(traits.words) && !isLocalSetting(traits);
+    const isQuery = traits.kind === 'read' || traits.kind === 'lock';
+    const locksRows = this.#level === 'serializable' ? isQuery : takesLock(traits) && traits.tables !== null;
+    if (isWrite && nested.writes.length < writesMax) nested.writes.push(sentOf(call));
+    if (locksRows && nested.locks.length < writesMax) nested.locks.push(sentOf(call));
   }
 
   async #end(borrower: Borrower, commits: boolean, statement: Statement<Result>): Promise<Result> {
@@ -434,6 +470,10 @@ export class Savepoints<Result> {
     }
     await rollBack();
     return this.#host.resultOf('rollback');
+  }
+
+  #refuseOverlap(): Error {
+    return this.#guard.refuse(overlapProblem, overlapAdvice);
   }
 
   #refuseRollback(): Error {

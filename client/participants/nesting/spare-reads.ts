@@ -13,9 +13,15 @@ export interface Query {
   readonly values?: unknown;
 }
 
+export interface Sent extends Query {
+  readonly traits: Traits;
+}
+
 export interface OpenWrites {
   readonly queries: readonly Query[];
   readonly effects: readonly Effect[];
+  /** Others have sent them inside the open transactions, whose own rows do not count. */
+  readonly areOvertaking?: boolean;
 }
 
 export interface SpareHost {
@@ -32,7 +38,10 @@ export interface OpenWork {
   /** One of each shape. */
   readonly statements: Map<string, Traits>;
   /** Those of the kind `write`, up to `writesMax`. */
-  readonly writes: Query[];
+  readonly writes: Sent[];
+  /** The same for queries that lock rows. At serializable, all queries do. */
+  readonly locks: Sent[];
+  readonly scope?: { readonly settings?: { readonly affectsPlans: boolean } };
 }
 
 export const writesMax = 100;
@@ -101,6 +110,7 @@ export class SpareReads {
   ): Promise<boolean> {
     if (this.#host.isUntouched === undefined || reads.some((each) => each.kind !== 'read' || setting.test(each.words)))
       return false;
+    if (open.some((each) => each.writes.length > 0 && each.scope?.settings?.affectsPlans === true)) return false;
     const writes = open.flatMap((each) => each.writes);
     const done = await this.#indirect.load(
       open.flatMap(({ statements }) => [...statements.values()].map(withoutAssumedTables)),

@@ -26,6 +26,8 @@ export const harmless: Traits = { kind: 'read', tables: [], words: '' };
 export const isSavepointCommand = (text: string): boolean =>
   /^\s*(?:savepoint|release|rollback\s+to)\s[^;]*[\s;]*$/i.test(text);
 
+export const isLocalSetting = ({ words }: Traits): boolean => /^(?:set\s+local\s[^;]*(?:;\s*|$))+$/.test(words);
+
 export const isWriting = ({ words }: Traits): boolean => /^(?:insert|update|delete|replace|merge|call)\b/.test(words);
 
 export function traitsOf(text: string): Traits {
@@ -61,7 +63,8 @@ export function conflicts(own: Traits, other: Traits, hasSnapshot: boolean): boo
 
 /** For a caller that follows the statement's functions: one that names no table then uses none itself. */
 export function withoutAssumedTables(traits: Traits): Traits {
-  const usesNone = isSavepointCommand(traits.words) || (traits.kind === 'lock' && !takesLock(traits));
+  const usesNone =
+    isSavepointCommand(traits.words) || isLocalSetting(traits) || (traits.kind === 'lock' && !takesLock(traits));
   return usesNone ? { ...traits, tables: [] } : traits;
 }
 

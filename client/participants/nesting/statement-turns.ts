@@ -14,7 +14,7 @@ export type Access = 'free' | 'independent' | 'overtaking' | 'conflicting';
 
 interface Turn {
   readonly access: () => Access;
-  readonly inspect?: (() => Promise<unknown>) | undefined;
+  readonly inspect?: ((isFinal: boolean) => Promise<unknown>) | undefined;
   /** It starts or continues a transaction, which more often follows the open one than is awaited by it. */
   readonly isOfTransaction?: boolean | undefined;
   readonly start: () => Promise<void>;
@@ -47,7 +47,7 @@ export class StatementTurns<Borrower> {
     return this.#waiting.has(borrower);
   }
 
-  /** `inspect` may use the idle connection to find out whether a waiting statement is independent. */
+  /** `inspect` may use the idle connection to find out whether a waiting statement can run. A refusal follows its final call. */
   run<T>(borrower: Borrower, turn: Omit<Turn, 'start' | 'reject'>, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const start = async (): Promise<void> => {
@@ -73,14 +73,14 @@ export class StatementTurns<Borrower> {
     this.#timer = undefined;
     if (this.#waiting.size === 0 || (this.#last !== undefined && this.#tryStart(this.#last))) return;
     for (const borrower of this.#waiting.keys()) if (this.#tryStart(borrower)) return;
-    this.#timer = this.#clock.after(shareAfterMs, () => void this.#inspect());
+    this.#timer = this.#clock.after(shareAfterMs, () => void this.#inspect(false));
   }
 
-  async #inspect(): Promise<void> {
+  async #inspect(isFinal: boolean): Promise<void> {
     this.#isInspecting = true;
-    for (const [turn] of this.#waiting.values()) await turn?.inspect?.();
+    for (const [turn] of this.#waiting.values()) await turn?.inspect?.(isFinal);
     this.#isInspecting = false;
-    if (this.#last === undefined || !this.#tryStart(this.#last)) this.#stalled(false);
+    if (this.#last === undefined || !this.#tryStart(this.#last)) this.#stalled(isFinal);
   }
 
   #tryStart(borrower: Borrower, isShared = this.#isShared, mayOvertake = false): boolean {
@@ -102,9 +102,14 @@ export class StatementTurns<Borrower> {
     return Math.max(giveUpAfterMs, Math.min(transactionWaitMsMax, Math.floor(affordableMs)));
   }
 
+  #tryAny(mayOvertake: boolean): boolean {
+    return [...this.#waiting.keys()].some((borrower) => this.#tryStart(borrower, true, mayOvertake));
+  }
+
   #stalled(isFinal: boolean): void {
-    for (const borrower of this.#waiting.keys()) if (this.#tryStart(borrower, true, isFinal)) return;
-    if (!isFinal) return void (this.#timer = this.#clock.after(this.#waitMs(), () => this.#stalled(true)));
+    if (this.#tryAny(isFinal)) return;
+    const giveUp = (): void => void (this.#tryAny(true) || this.#inspect(true));
+    if (!isFinal) return void (this.#timer = this.#clock.after(this.#waitMs(), giveUp));
     for (const turns of this.#waiting.values()) for (const { reject } of turns) reject(this.#refuse());
     this.#waiting.clear();
   }

@@ -1,5 +1,6 @@
 /** Ends the local settings of a nested transaction in PostgreSQL, which the release of a savepoint would keep. */
 import type pg from 'pg';
+import type { ScopeSettings } from '../nesting/host.ts';
 import type { LocalSettings } from '../orms/nesting.ts';
 import type { ComputedSettings } from './computed-settings.ts';
 import { settingsOfCode, settingsOfStatement } from './settings.ts';
@@ -35,6 +36,9 @@ const undefinedObject = '42704';
 /** SET would take a list for one name. */
 const lists = ['search_path', 'temp_tablespaces'];
 
+/** The name of an application's setting has a dot. The checks of earlier writes ignore conditions on times. */
+const affectsPlans = (name: string): boolean => !/\.|_timeout$|^timezone$/.test(name);
+
 const knownSetters = new WeakMap<object, Setters>();
 
 /** Searching all sources is slow, so `owner` keeps the result for as long as no function changes. */
@@ -54,10 +58,12 @@ export async function readSetters(client: pg.PoolClient, owner: object): Promise
   return setters;
 }
 
-export class PostgresLocalSettings implements LocalSettings {
+export class PostgresLocalSettings implements LocalSettings, ScopeSettings {
   hasSettings = false;
+  isSuspended = false;
+  affectsPlans = false;
   readonly #host: SettingsHost;
-  /** For each setting that it may have changed, the statement that restores it. */
+  /** For each setting that it may have changed, the statement that restores it. While suspended, that is its own value. */
   readonly #restores = new Map<string, string>();
   #hasUnknown = false;
 
@@ -72,6 +78,7 @@ export class PostgresLocalSettings implements LocalSettings {
     const calls = setters?.functions.size ? (traitsOf(text).words.match(/\b\w+(?=\s*\()/g) ?? []) : [];
     const { computed } = this.#host;
     this.hasSettings ||= hasUnknown || names.length > 0 || calls.some((name) => setters?.functions.has(name));
+    this.affectsPlans ||= names.some(affectsPlans);
     this.#hasUnknown ||= hasUnknown || (setters?.hasUnknown === true && (await computed.areMadeBy(text)));
     const possible = [
       ...names,
@@ -83,11 +90,34 @@ export class PostgresLocalSettings implements LocalSettings {
     else if (fresh.length > 0) await this.#save(fresh);
   }
 
+  /** Exchanges the values in effect with the saved ones. */
+  async setSuspended(isSuspended: boolean): Promise<void> {
+    if (isSuspended === this.isSuspended) return;
+    for (const names of isSuspended ? this.#groups() : this.#groups().reverse()) {
+      const restores = names.map((name) => this.#restores.get(name));
+      await this.#save(names);
+      this.affectsPlans ||= names.some((name, i) => affectsPlans(name) && restores[i] !== this.#restores.get(name));
+      await this.#host.client.query(restores.join('; '));
+    }
+    this.isSuspended = isSuspended;
+    this.#host.computed.hasOutlived ||= this.#hasUnknown;
+  }
+
+  /** The earlier role comes first, because the other settings may need its rights. */
+  #groups(): string[][] {
+    const roles = ['session_authorization', 'role'].filter((name) => this.#restores.has(name));
+    return [roles, [...this.#restores.keys()].filter((name) => !roles.includes(name))].filter(
+      ({ length }) => length > 0,
+    );
+  }
+
   /** `before` and `after` run in the same round trip. */
   async end(before: readonly string[] = [], after: readonly string[] = []): Promise<void> {
-    // The earlier role comes first, because the other settings may need its rights.
-    const rank = (name: string): number => ['role', 'session_authorization'].indexOf(name);
-    const restores = [...this.#restores].sort(([a], [b]) => rank(b) - rank(a)).map(([, statement]) => statement);
+    // Deferred triggers may read the settings.
+    if (before.length > 0) await this.setSuspended(false);
+    const restores = this.isSuspended
+      ? []
+      : this.#groups().flatMap((names) => names.map((name) => this.#restores.get(name)));
     const statements = [...before, ...restores, ...after];
     if (statements.length > 0) await this.#host.client.query(statements.join('; '));
     this.#host.computed.hasOutlived ||= this.#hasUnknown;

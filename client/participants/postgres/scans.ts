@@ -51,9 +51,10 @@ export async function planOf(client: pg.PoolClient, { text, values }: Query): Pr
 
 /**
  * Throws if the plan uses rows that have no versions on this server. A plan omits collations, so its conditions on text count only
- * where they use the column's. `hasCollate`: the statement or one of its views names another.
+ * where they use the column's. `hasCollate`: the statement or one of its views names another. `isEarlier`: the statement ran at
+ * another time, and perhaps in another time zone.
  */
-export function scansIn(nodes: readonly Plan[], hasCollate: boolean): Scan[] {
+export function scansIn(nodes: readonly Plan[], hasCollate: boolean, isEarlier = false): Scan[] {
   return nodes.flatMap((node) => {
     const { Schema: schema, Alias: alias, 'Relation Name': table, 'Node Type': type } = node;
     if (type === 'Foreign Scan' || type === 'Custom Scan') throw new Error(`cannot check a ${type}`);
@@ -61,7 +62,10 @@ export function scansIn(nodes: readonly Plan[], hasCollate: boolean): Scan[] {
     // From a LIKE in the filter, the planner derives bounds in the collation of the index.
     const bounds = termsOf(node['Index Cond']).filter((term) => node['Filter'] === undefined || !textBound.test(term));
     const all = [...bounds, ...termsOf(node['Recheck Cond']), ...termsOf(node['Filter'])];
-    const terms = all.filter((term) => !(hasCollate && term.includes('::')) && !float.test(term));
+    const terms = all.filter(
+      (term) =>
+        !(hasCollate && term.includes('::')) && !float.test(term) && !(isEarlier && /::(?:time|date|tstz)/.test(term)),
+    );
     const condition = ['true', ...terms.filter((term) => dependsOnlyOn(alias, term))].join(' AND ');
     return { table: `${quote(schema)}.${quote(table)}`, alias: quote(alias), condition };
   });

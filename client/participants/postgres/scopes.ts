@@ -9,7 +9,8 @@ import { textRows } from './scans.ts';
 import type { PostgresStart } from './start.ts';
 import { leadOf, takesSnapshot } from './statements.ts';
 import { PostgresVersions } from './versions.ts';
-import { transactionFailed, type SavepointHost, type Scope, type Statement } from '../nesting/savepoints.ts';
+import { transactionFailed, type SavepointHost, type Scope, type Statement } from '../nesting/host.ts';
+import type { WriteOrder } from '../nesting/overtaking-writes.ts';
 import type { OpenWrites, Query } from '../nesting/spare-reads.ts';
 import type { Guard } from '../sql-driver.ts';
 import { isSavepointCommand, traitsOf } from '../nesting/statement-traits.ts';
@@ -66,6 +67,7 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
   readonly sharedSnapshot: boolean;
   readonly hasOwnIsolation: boolean;
   readonly setsRunningTransaction = true;
+  readonly writesIgnoreSnapshot = false;
   readonly takesSnapshot = takesSnapshot;
   readonly #client: pg.PoolClient;
   readonly #start: PostgresStart | undefined;
@@ -101,6 +103,11 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     return this.#start?.awaitsSnapshot === true;
   }
 
+  async takeSnapshot(): Promise<void> {
+    this.#start?.sending('SELECT');
+    await this.#client.query('SELECT');
+  }
+
   async isolation(): Promise<string> {
     return this.#start?.isolation() ?? 'read committed';
   }
@@ -120,6 +127,19 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
 
   isUntouched(query: Query, reads: readonly Effect[], writes: OpenWrites, limitMs: number): Promise<boolean> {
     return this.#versions.isUntouched(query, reads, writes, limitMs);
+  }
+
+  orderOf(
+    write: Query,
+    effects: readonly Effect[],
+    open: OpenWrites | undefined,
+    limitMs: number,
+  ): Promise<WriteOrder> {
+    return this.#versions.orderOf(write, effects, open, limitMs);
+  }
+
+  sendOvertaking<T>(send: () => Promise<T>, isVisible: boolean): Promise<T> {
+    return this.#versions.sendOvertaking(send, isVisible);
   }
 
   rowsOf({ text, values }: Query, spareLimitMs?: number): Promise<unknown> {
@@ -218,7 +238,7 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
 class PostgresScope implements Scope {
   readonly #client: pg.PoolClient;
   readonly #savepoint: string;
-  readonly #settings: PostgresLocalSettings;
+  readonly settings: PostgresLocalSettings;
   readonly #constraintCheck: () => Promise<string[]>;
   readonly #onCommit: string[] = [];
   readonly #awaitsSnapshot: () => boolean;
@@ -227,14 +247,10 @@ class PostgresScope implements Scope {
   constructor(host: SettingsHost, savepoint: string, isReadOnly: boolean, constraintCheck: () => Promise<string[]>) {
     this.#client = host.client;
     this.#savepoint = savepoint;
-    this.#settings = new PostgresLocalSettings(host);
+    this.settings = new PostgresLocalSettings(host);
     this.#constraintCheck = constraintCheck;
     this.#awaitsSnapshot = () => host.awaitsSnapshot();
     this.#mustBecomeReadOnly = isReadOnly;
-  }
-
-  get hasSettings(): boolean {
-    return this.#settings.hasSettings;
   }
 
   async prepareFor(statement: Statement<unknown>): Promise<void> {
@@ -244,7 +260,7 @@ class PostgresScope implements Scope {
       await this.#client.query('SELECT; SET TRANSACTION READ ONLY');
       this.#mustBecomeReadOnly = false;
     }
-    await this.#settings.prepareFor(statement);
+    await this.settings.prepareFor(statement);
     if (!/\bcommit\b/i.test(text)) return;
     for (const [, table, action] of traitsOf(text).words.matchAll(temporaryTable)) {
       const name = text.match(new RegExp(`"${table}"`, 'i'))?.[0] ?? table;
@@ -259,7 +275,7 @@ class PostgresScope implements Scope {
       const checks = isAlone ? await this.#constraintCheck() : [];
       // Any statement shows whether the transaction has been aborted.
       const release = isLast ? `RELEASE ${this.#savepoint}` : 'SHOW transaction_isolation';
-      await this.#settings.end([...checks, ...this.#onCommit], [release]);
+      await this.settings.end([...checks, ...this.#onCommit], [release]);
       return true;
     } catch (error) {
       if ((error as pg.DatabaseError).code === transactionFailed) return false;

@@ -5,6 +5,7 @@
 import type pg from 'pg';
 import type { RowState } from '../nesting/fresh-reads.ts';
 import type { Effect } from '../nesting/indirect-use.ts';
+import type { WriteOrder } from '../nesting/overtaking-writes.ts';
 import { planOf, scansIn, sourceOf, textRows, type Scan } from './scans.ts';
 import type { OpenWrites, Query } from '../nesting/spare-reads.ts';
 
@@ -44,6 +45,8 @@ const selectMentioned = String.raw`
 const ageOfSavepoints = `
   SELECT age(transactionid) FROM pg_catalog.pg_locks WHERE locktype = 'transactionid' AND pid = pg_backend_pid()
   ORDER BY 1 DESC OFFSET 1 LIMIT 1`;
+const selectOwnIds = `
+  SELECT transactionid::text AS id FROM pg_catalog.pg_locks WHERE locktype = 'transactionid' AND pid = pg_backend_pid()`;
 const versionsMax = 100_000;
 
 const hasCollate = (effects: readonly Effect[]): boolean => effects.some(({ words }) => /\bcollate\b/.test(words));
@@ -51,6 +54,8 @@ const hasCollate = (effects: readonly Effect[]): boolean => effects.some(({ word
 export class PostgresVersions {
   readonly #client: pg.PoolClient;
   readonly #onSpare: OnSpare;
+  /** The transaction IDs of the writes that others have sent inside a savepoint. */
+  readonly #overtaking = { all: [] as string[], visible: [] as string[] };
 
   constructor(client: pg.PoolClient, onSpare: OnSpare) {
     this.#client = client;
@@ -87,15 +92,34 @@ export class PostgresVersions {
     });
   }
 
+  /** A savepoint gives the write an ID of its own. */
+  async sendOvertaking<T>(send: () => Promise<T>, isVisible: boolean): Promise<T> {
+    await this.#client.query('SAVEPOINT dtp_overtaking');
+    const result = await send();
+    const results: unknown = await this.#client.query(`${selectOwnIds}; RELEASE dtp_overtaking; ${selectOwnIds}`);
+    const [before = [], , after = []] = (results as pg.QueryResult<{ id: string }>[]).map(({ rows }) =>
+      rows.map(({ id }) => id),
+    );
+    const ids = before.filter((id) => !after.includes(id));
+    this.#overtaking.all.push(...ids);
+    if (isVisible) this.#overtaking.visible.push(...ids);
+    return result;
+  }
+
   /** Whether the open savepoints have created none of the query's rows, and their `writes` cannot have removed one. */
   isUntouched(query: Query, reads: readonly Effect[], writes: OpenWrites, limitMs: number): Promise<boolean> {
     return this.#attempt(limitMs, false, async () => {
       const planned = await this.#scansOf(query, hasCollate(reads));
       const removed: Scan[] = [];
-      for (const write of writes.queries) removed.push(...(await this.#scansOf(write, hasCollate(writes.effects))));
+      for (const write of writes.queries)
+        removed.push(...(await this.#scansOf(write, hasCollate(writes.effects), true)));
+      const { all, visible } = this.#overtaking;
+      const writer = writes.areOvertaking
+        ? `xmin::text = ANY('{${all.join()}}')`
+        : `xmin::text <> ALL('{${visible.join()}}')`;
       await this.#client.query('SET LOCAL constraint_exclusion = on');
       for (const scan of [...planned, ...(await this.#scansOfCode(reads.filter(({ isInCode }) => isInCode)))]) {
-        const created = `SELECT FROM ${sourceOf(scan)} AND age(xmin) <= (${ageOfSavepoints}) LIMIT 1`;
+        const created = `SELECT FROM ${sourceOf(scan)} AND age(xmin) <= (${ageOfSavepoints}) AND ${writer} LIMIT 1`;
         if ((await textRows(this.#client, created)).length > 0) return false;
         // No connection can see a version that the branch has created and removed. The planner drops a contradictory scan.
         for (const other of removed.filter(({ table }) => table === scan.table)) {
@@ -107,11 +131,30 @@ export class PostgresVersions {
     });
   }
 
-  async #scansOf(query: Query, isCollated = false): Promise<Scan[]> {
+  async orderOf(
+    write: Query,
+    effects: readonly Effect[],
+    open: OpenWrites | undefined,
+    limitMs: number,
+  ): Promise<WriteOrder> {
+    const planned = effects.filter(({ isInCode }) => isInCode !== true);
+    const { words } = effects[0] as Effect;
+    const isInsert = words.startsWith('insert');
+    if (open !== undefined && (await this.isUntouched(write, planned, open, limitMs)))
+      return isInsert ? 'after' : 'disjoint';
+    // A write waits for its own rows and unique keys, but not for those of a subquery or join.
+    if (isInsert) return /\b(?:select|table)\b/.test(words) ? 'unknown' : 'after';
+    const hasOneScan = await this.#attempt(limitMs, false, async () => (await this.#scansOf(write)).length === 1);
+    return hasOneScan && (await this.isUntouched(write, planned, { queries: [], effects: [] }, limitMs))
+      ? 'after'
+      : 'unknown';
+  }
+
+  async #scansOf(query: Query, isCollated = false, isEarlier = false): Promise<Scan[]> {
     const plan = await planOf(this.#client, query);
     if (plan === undefined || plan.some((node) => node['Conflict Resolution'] === 'UPDATE'))
       throw new Error('no plan shows the rows of this statement');
-    return scansIn(plan, isCollated);
+    return scansIn(plan, isCollated, isEarlier);
   }
 
   /** Functions and triggers have no plan, so they count as using all rows of each table that they mention. */

@@ -1,0 +1,62 @@
+/** What savepoints.ts needs of a kind of SQL server. */
+import type { LocalSettings } from '../orms/nesting.ts';
+import type { SnapshotHost } from './fresh-reads.ts';
+import type { WriteHost } from './overtaking-writes.ts';
+import type { LockHost } from './session-locks.ts';
+
+/** PostgreSQL's error for every statement after a failed one. */
+export const transactionFailed = '25P02';
+
+export interface Statement<Result> {
+  readonly text: string;
+  readonly values?: unknown;
+  /** In lower case with single spaces, or empty if it is no transaction command. */
+  readonly command: string;
+  /** It comes from the transaction object of an ORM, which does not expect a pool. */
+  readonly isOfOrm: boolean;
+  send(text: string): Promise<Result>;
+}
+
+/** The local settings of a nested transaction, which must not apply to the statements of others. */
+export interface ScopeSettings {
+  readonly hasSettings: boolean;
+  /** The earlier values are in effect. */
+  readonly isSuspended: boolean;
+  /** Without them, its statements might select other rows. */
+  readonly affectsPlans: boolean;
+  setSuspended(isSuspended: boolean): Promise<void>;
+}
+
+/** The savepoint of one nested transaction, with all else that must end with it. */
+export interface Scope {
+  readonly settings?: ScopeSettings;
+  /** It sees each statement first. */
+  prepareFor?(statement: Statement<unknown>): Promise<void>;
+  /** False if an earlier statement has aborted it. `isLast`: no later savepoint is in use. `isAlone`: no other is. */
+  commit(isLast: boolean, isAlone: boolean): Promise<boolean>;
+  rollBack(): Promise<unknown>;
+}
+
+export interface SavepointHost<Result> extends SnapshotHost, LockHost, WriteHost {
+  /** The participant has the option `isolation`. */
+  readonly hasOwnIsolation: boolean;
+  /** SET TRANSACTION applies to the running transaction, and not to the next one. */
+  readonly setsRunningTransaction: boolean;
+  /** The application may still lock a table before the snapshot, so no query of the client's own may run. */
+  readonly awaitsSnapshot?: boolean;
+  takeSnapshot?(): Promise<void>;
+  /** Of the branch. */
+  isolation(): Promise<string>;
+  /** Changes the level of the branch, unless it has done work. */
+  trySetIsolation(level: string): Promise<void>;
+  /** For a nested transaction of an ORM, if the server has local settings. */
+  localSettings?(): LocalSettings;
+  open(savepoint: string, isReadOnly: boolean): Promise<Scope>;
+  /** What the driver returns for this command. */
+  resultOf(command: string): Result;
+  /** It sees each statement first, and may refuse it. Resolves to the text to send. */
+  before(statement: Statement<unknown>, isNested: boolean): Promise<string>;
+  onError?(text: string, error: unknown): void;
+  /** The start of a nested statement that must run before any query of the client's own, if there is one. */
+  leadOf?(text: string): Statement<Result> | undefined;
+}
