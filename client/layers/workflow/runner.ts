@@ -31,7 +31,7 @@ import {
   type RunName,
 } from './rows.ts';
 import { Slot, Slots } from './slots.ts';
-import { backoffMaxMsDefault, backoffOf } from './steps.ts';
+import { backoffMaxMsDefault, backoffOf, stepExists } from './steps.ts';
 import { cancelledText, checkWorkflow, type Workflow } from './workflow.ts';
 
 /** A parked run waits for a deployment, and should continue soon after it. */
@@ -56,6 +56,7 @@ export class WorkflowWorker extends QueueWorker<Message> {
       { ...options, ...settings, timeoutMs: Infinity },
       policyOf(db, host),
       {
+        ownerExists: stepExists,
         leaseTag: leaseTagOf(definition),
         accepts: (envelope, leases) => accepts(definition, envelope, leases, clockOf(routerOf(db)).nowMs),
       },

@@ -2,6 +2,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { hash } from 'node:crypto';
 import { tracingChannel } from 'node:diagnostics_channel';
+import { routerOf } from '../../router-of.ts';
 import { DtpError, type ErrorCode } from '../../wire/errors.ts';
 import { withPredictedResults } from '../calls/results.ts';
 import { nextMoment, noteGivenUp } from '../join/suspects.ts';
@@ -9,12 +10,14 @@ import { isTransient, type Consumer } from '../queue/worker/consumer.ts';
 import { errorText } from '../queue/error-text.ts';
 import { withOrigin, type HandlerScope } from '../queue/rows/handler-origin.ts';
 import { digest, setOrigin } from '../queue/rows/origin.ts';
+import type { OwnerCheck } from '../queue/rows/round-owners.ts';
 import { AttemptRounds } from '../queue/rows/rounds.ts';
 import { attemptsUsedBy, codeOf, isA, isRefusal, looksLikeOutage, suspicionsAfter } from '../queue/worker/outage.ts';
 import { PermanentError, RetryLater } from '../queue/queue.ts';
 import { Superseded, type Change, type Changer, type Log } from './log.ts';
 import { owesUndo, type Pending } from './replay.ts';
-import { encodeLimited, identityOfRun, nameFields, type Ending, type LogRow, type OpenStep, type Run } from './rows.ts';
+import { encodeLimited, identityOfRun, labelOf, nameFields, RunRows } from './rows.ts';
+import type { Ending, LogRow, OpenStep, Run } from './rows.ts';
 import { inPart } from './scope.ts';
 import { dueAfter } from './time.ts';
 import { cancelledText, codeField, type WorkflowStep } from './workflow.ts';
@@ -82,6 +85,16 @@ export function endOf(step: Pending, end: Partial<LogRow>, mayHaveEffect?: boole
 /** It depends only on stored fields, so it is the same after a restore. */
 export const tokenOf = (run: Run, label: string): string =>
   hash('sha256', `${identityOfRun(run)} ${run.round} ${label}`).slice(0, 32);
+
+const serialOfStep = (run: Run, label: string): string => digest(run.serial, run.round, label);
+
+/** A step's first attempt is neither among the open steps nor in the log. */
+export const stepExists: OwnerCheck = async ({ db, keys }, { serial, id, label = '' }) => {
+  const rows = new RunRows(routerOf(db), { workflow: keys.name, id });
+  const run = await rows.read(db);
+  if (run === undefined || run.endMs !== undefined || serialOfStep(run, label) !== serial) return false;
+  return label in run.open || !(await rows.readLog(db, run)).some((row) => labelOf(row) === label);
+};
 
 export const isCancelled = (step: Pending, stored: Run): boolean =>
   !step.isProtected && (step.cancelled !== undefined || stored.cancel === 'requested');
@@ -242,9 +255,13 @@ export class StepAttempt {
   }
 
   get #rounds(): AttemptRounds {
-    const { consumer, run } = this.#log;
+    const [{ consumer, run, rows }, { label }] = [this.#log, this.#step];
     const stored = { ...this.#earlier, round: this.#earlier?.deferrals ?? 0 };
-    return (this.#knownRounds ??= new AttemptRounds(consumer, digest(run.serial, run.round, this.#step.label), stored));
+    return (this.#knownRounds ??= new AttemptRounds(
+      consumer,
+      { serial: serialOfStep(run, label), id: rows.id, label },
+      stored,
+    ));
   }
 
   #success(result: unknown): Change {

@@ -57,13 +57,14 @@ it.each(['job', 'step'])('begins a round with RetryLater after a failed attempt 
   }),
 );
 
+const owner = { serial: 'job', id: 'job' };
 const never = () => forever();
 const later = () => Promise.reject(new RetryLater({ delayMs: 1_500 }));
 const startWith = (id: string) => (db) => db.transaction((tx) => tx.startWorkflow('w', null, { id }));
 const receiptsIn = (db) =>
   Promise.all(
     [jobs, { feature: 'workflow', name: 'poller' }].flatMap((each) =>
-      ['receipt', 'round'].map((kind) => db.list(new QueueKeys(each).under(kind)).toArray()),
+      ['receipt', 'round', 'round-owner'].map((kind) => db.list(new QueueKeys(each).under(kind)).toArray()),
     ),
   ).then((lists) => lists.flat());
 
@@ -141,16 +142,69 @@ describe.each(['job', 'step'])('what a %s starts outside done', (kind) => {
     expect([keys[1].toSorted(), new Set(keys[0]).size, warnings]).toEqual([keys[0].toSorted(), 4, []]);
   });
 
-  it('warns after a crash in the commit of a start through another connection', async () => {
-    const torn = (_db, { other, crash }) =>
-      other.transaction((tx) => {
-        tx.startWorkflow('w', null, { id: 'a' });
-        tx.attempt().beforeCommit('prepare', () => void crash());
-      });
-    const { keys, warnings } = await keysOf(kind, [[torn, never], [later], [elsewhere]]);
+  const torn =
+    ({ commits = true, fillers = 0 }) =>
+    (_db, { other, crash }) =>
+      other
+        .transaction((tx) => {
+          tx.startWorkflow('w', null, { id: 'a' });
+          for (const i of upTo(fillers)) tx.set(['filler', i], i);
+          tx.attempt().beforeCommit('prepare', () => (void crash(), commits ? undefined : later()));
+        })
+        .then(never, never);
+
+  it('gets new keys after a crash in a start that has committed through another connection', () =>
+    expectSame([[torn({})], [later], [elsewhere, later], [a]], [[a, later], [a, later], [a]], 3));
+
+  it('keeps its keys if that start has not committed', () =>
+    expectSame([[torn({ commits: false })], [later], [elsewhere, later], [a]], [[a, later], [a]], 2));
+
+  it('warns if that transaction had no room for a proof', async () => {
+    const { keys, warnings } = await keysOf(kind, [[torn({ fillers: 980 })], [later], [elsewhere]]);
     expect([new Set(keys[0]).size, warnings]).toEqual([2, [expect.stringContaining('unknown outcome')]]);
   });
+
+  it('keeps its rows while it waits, and leaves none after a cancellation', () =>
+    withRun(async ({ db, start, work, cancel, sleep }) => {
+      const poll = async () => {
+        await db.transaction((tx) => upTo(203).map((i) => tx.enqueue(mails, null, { id: `${i}` })));
+        throw new RetryLater({ delayMs: 3_600_000 });
+      };
+      const poller = workflow('w', (wf) => wf.step('poll', poll).catch(() => wf.sleep('rest', 3_600_000)), {
+        cancellation: 'once',
+      });
+      const keys = new QueueKeys(kind === 'job' ? jobs : { feature: 'workflow', name: 'w' });
+      const rowsAfterWork = async () => {
+        const worker = kind === 'job' ? db.work(jobs, poll) : work(poller);
+        await sleep(1_000).then(() => worker.stop());
+        return (await db.count(keys.under('round'))) + (await db.count(keys.roundOwners()));
+      };
+      const id = await db.transaction((tx) => tx.enqueue(jobs, null));
+      await start(poller);
+      expect([await rowsAfterWork(), await rowsAfterWork()]).toEqual([4, 4]);
+      await (kind === 'job' ? db.queues.cancel(jobs, id) : cancel().then(rowsAfterWork));
+      expect(await rowsAfterWork()).toBe(0);
+    }));
 });
+
+it('deletes the rows of a job that has used too many ids, and repeats no round', () =>
+  withRun(async ({ db, until }) => {
+    const [host, warnings] = [{ db, keys: new QueueKeys(jobs), router: routerOf(db) }, warningsOf(db)];
+    const ids = Object.fromEntries(upTo(200).map((i) => [i, 1]));
+    let stored = { round: 1, idRounds: { round: { latest: 1, least: 0, ids, overflow: 99_999 } } };
+    const use = async (id) => {
+      const attempt = new AttemptRounds(host, owner, stored);
+      const round = await db.transaction((tx) => attempt.roundOf(tx, 'round', id, db));
+      await db.transaction((tx) => attempt.noteUse(tx, ['round', id, round], host));
+      stored = await db.transaction((tx) => attempt.end(tx));
+      return round;
+    };
+    const rows = () => db.count(host.keys.overflowRounds(owner.serial));
+    expect([await use('a'), await use('a'), await rows(), warnings]).toEqual([0, 1, 1, []]);
+    expect([await use('b'), await use('a'), await use('b'), await use('b')]).toEqual([0, 4, 4, 5]);
+    expect(warnings).toEqual([expect.stringContaining('100000 ids')]);
+    await until(async () => (await rows()) === 0);
+  }));
 
 it('ends the rounds of the ids of a transaction that is full', () =>
   withRun(async ({ db, until }) => {
@@ -172,7 +226,7 @@ it('ends the rounds of the ids of a transaction that is full', () =>
 it('gives all ids the round of a worker of 0.5.0 once that has raised it', async () => {
   const idRounds = { round: { latest: 2, least: 0, ids: { a: 1 } } };
   const roundsOf = (stored) =>
-    Promise.all(['a', 'b'].map((id) => new AttemptRounds(null, 'job', stored).roundOf(null, 'round', id)));
+    Promise.all(['a', 'b'].map((id) => new AttemptRounds(null, owner, stored).roundOf(null, 'round', id)));
   const rounds = await Promise.all([{ round: 2 }, { round: 2, idRounds }, { round: 3, idRounds }].map(roundsOf));
   expect(rounds.join(' ')).toBe('2,2 1,0 3,3');
 });
@@ -180,7 +234,7 @@ it('gives all ids the round of a worker of 0.5.0 once that has raised it', async
 it('ends no round beyond 200 ids unless RetryLater commits', () =>
   withRun(async ({ db }) => {
     const attemptWith = (stored) =>
-      new AttemptRounds({ db, keys: new QueueKeys(jobs), router: routerOf(db) }, 'job', stored);
+      new AttemptRounds({ db, keys: new QueueKeys(jobs), router: routerOf(db) }, owner, stored);
     const ids = Object.fromEntries(upTo(200).map((i) => [i, 1]));
     const full = { round: 1, idRounds: { round: { latest: 1, least: 0, ids } } };
     const roundsWith = (stored) =>
@@ -188,7 +242,9 @@ it('ends no round beyond 200 ids unless RetryLater commits', () =>
         Promise.all(['a0', 'a599', 'b'].map((id) => attemptWith(stored).roundOf(tx, 'round', id))),
       );
     const first = attemptWith(full);
-    await db.transaction((tx) => upTo(600).map((i) => first.noteUse(tx, ['round', `a${i}`, 0], true)));
+    await db.transaction((tx) =>
+      upTo(600).map((i) => first.noteUse(tx, ['round', `a${i}`, 0], { db, keys: new QueueKeys(jobs) })),
+    );
     await expect(db.transaction((tx) => first.end(tx).then(later))).rejects.toThrow(RetryLater);
     expect(await roundsWith(full)).toEqual([0, 0, 0]);
     expect(await roundsWith(await db.transaction((tx) => attemptWith(full).end(tx)))).toEqual([1, 1, 0]);

@@ -77,7 +77,7 @@ export function handlerOriginOf(
   const idIn = (target: readonly string[]): string => digest(subject, ...target).slice(0, 16);
   let round: number | undefined;
   const roundIn = async (within: Transaction, target: readonly string[]): Promise<number> =>
-    (round ??= (await rounds?.roundOf(within, name, idIn(target))) ?? 0);
+    (round ??= (await rounds?.roundOf(within, name, idIn(target), db)) ?? 0);
   return {
     async identity(within) {
       const target = await targetIn(within);
@@ -87,7 +87,7 @@ export function handlerOriginOf(
     async noteUse(within) {
       if (rounds === undefined) return;
       const target = await targetIn(within);
-      rounds.noteUse(within, [name, idIn(target), await roundIn(within, target)], router === scope.router);
+      rounds.noteUse(within, [name, idIn(target), await roundIn(within, target)], { db, keys });
     },
   };
 }

@@ -60,10 +60,19 @@ export interface Rounds {
   readonly round?: number;
   /** The same for messages. */
   readonly messageRound?: number;
-  /** An entry holds while `latest` equals the count of its name. The ids that it omits have the round `least`, or rows of their own. */
-  readonly idRounds?: Partial<
-    Record<RoundName, { readonly latest: number; readonly least: number; readonly ids: Record<string, number> }>
-  >;
+  /** An entry holds while `latest` equals the count of its name. */
+  readonly idRounds?: Partial<Record<RoundName, IdRounds>>;
+}
+
+export interface IdRounds {
+  readonly latest: number;
+  readonly least: number;
+  /** Other ids have the round `least`, or rows of their own. */
+  readonly ids: Readonly<Record<string, number>>;
+  /** The number of those rows. */
+  readonly overflow?: number;
+  /** Receipts with an unknown outcome may have ended further rounds. */
+  readonly hasDoubts?: true;
 }
 
 export const allRounds = ['round', 'messageRound'] as const;
@@ -173,6 +182,8 @@ export interface Settings {
   readonly limit?: QueueLimit | undefined;
   /** Set by the first cancellation or replacement. From then on, claims validate their messages. */
   readonly isEdited?: boolean;
+  /** See round-owners.ts. */
+  readonly hasRounds?: boolean;
   readonly paused?: boolean;
   /** See general-pause.ts. */
   readonly generalPause?: { readonly wasPaused: boolean };
@@ -273,8 +284,17 @@ export class QueueKeys {
   }
 
   /** The rounds of the ids that have no room in the row of a job or step. */
-  overflowRounds(owner: string, ...id: [RoundName, string] | []): Parts {
-    return [this.family('round', shardOf(owner)), owner, ...id];
+  overflowRounds(owner: string, ...id: [name?: RoundName, least?: number, id?: string]): Parts {
+    return [this.family('round', shardOf(owner)), owner, ...(id as Parts)];
+  }
+
+  roundOwners(...owner: [string] | []): Parts {
+    return [this.family('round-owner'), ...owner];
+  }
+
+  /** Shows that a transaction has committed, until the receipt with this serial is confirmed. */
+  proof(serial: string): Parts {
+    return [this.family('proof', shardOf(serial)), serial];
   }
 
   chain(orderBy: string): Parts {

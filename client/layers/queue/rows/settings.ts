@@ -8,8 +8,8 @@ import { clockOf } from '../clock.ts';
 import type { QueueKeys, Seed, Settings } from './rows.ts';
 import { limits } from '../../../wire/limits.ts';
 
-/** A priority, or cancelling and replacing. */
-type Use = number | 'edits';
+/** A priority, cancelling and replacing, or the rows of round-owners.ts. */
+type Use = number | 'edits' | 'rounds';
 
 const outside = new WeakMap<object, { readonly db: Handle; readonly registered: Map<string, Promise<void>> }>();
 
@@ -23,8 +23,9 @@ export function registerOutside(tx: Transaction, db: Handle): void {
 
 /** Undefined if the settings already have it. */
 function withUse(settings: Settings | undefined, use: Use): Settings | undefined {
-  const { isEdited, priorities = [] } = settings ?? {};
+  const { isEdited, hasRounds, priorities = [] } = settings ?? {};
   if (use === 'edits') return isEdited === true ? undefined : { ...settings, isEdited: true };
+  if (use === 'rounds') return hasRounds === true ? undefined : { ...settings, hasRounds: true };
   return priorities.includes(use) ? undefined : { ...settings, priorities: [...priorities, use] };
 }
 

@@ -198,7 +198,12 @@ export class JobRun<Message> {
   }
 
   get #rounds(): AttemptRounds {
-    return (this.#knownRounds ??= new AttemptRounds(this.consumer, this.claim.envelope.serial, this.claim.envelope));
+    const { envelope } = this.claim;
+    return (this.#knownRounds ??= new AttemptRounds(
+      this.consumer,
+      { serial: envelope.serial, id: idOf(envelope) },
+      envelope,
+    ));
   }
 
   withOrigin<R>(cause: string, fn: () => R): Promise<Awaited<R>> {

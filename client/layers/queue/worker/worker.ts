@@ -22,6 +22,7 @@ import { limitOf, type Queue } from '../queue.ts';
 import type { Envelope } from '../rows/rows.ts';
 import { cleanUpMs, graceMsOf, invalidMessageRule, retrySettingsOf } from './work-options.ts';
 import { queueWorkOptionNames, workOptionNames } from './work-options.ts';
+import { deleteEndedRounds, type OwnerCheck } from '../rows/round-owners.ts';
 import type { QueueWorkOptions, StopOptions, Worker, WorkOptions } from './work-options.ts';
 
 interface Extras extends Pick<QueueWorkOptions, 'onDeadLetter' | 'invalidMessages'> {
@@ -29,6 +30,7 @@ interface Extras extends Pick<QueueWorkOptions, 'onDeadLetter' | 'invalidMessage
   readonly accepts?: (envelope: Envelope, liveLeases: ReadonlySet<string>) => boolean;
   /** Appended to the id of each lease, for other workers to see. It starts with a hyphen. */
   readonly leaseTag?: string;
+  readonly ownerExists?: OwnerCheck;
   readonly batching?: Batching;
   /** Called when the handler has been called for each job of a batch. */
   readonly onStarted?: () => void;
@@ -40,6 +42,7 @@ const uncommittedMax = 512;
 const fillMs = 250;
 /** The answer of `accepts` can change, so a worker asks again after this time. */
 const revisitMs = 10_000;
+const sweepMs = 600_000;
 
 export function work<Message>(
   db: Handle<Transaction>,
@@ -121,7 +124,11 @@ export class QueueWorker<Message> implements Worker {
     const onReleased = (claim: Claim): void => this.#revoke(claim);
     this.#claimer = new Claimer({ consumer, table, lease: this.#lease, pace, onReleased, onChange });
     const leaseEnded = new Wakeup(consumer);
+    let sweeping: Promise<void> | undefined;
+    const sweep = (): Promise<void> =>
+      deleteEndedRounds(consumer, extras.ownerExists).then(() => consumer.sleep(sweepMs));
     const onControl = (hasEnded: boolean): void => {
+      if (this.#control.hasRounds) sweeping ??= consumer.loop(sweep);
       if (hasEnded) leaseEnded.notify();
       this.#dropCancelled();
       onChange();
