@@ -1,18 +1,26 @@
 /** What the role of one tenant can do and see, and what statistics say about tenants. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { conflictsIn } from '../../../client/admin/status.ts';
+import { RawCluster } from '../../../client/backup/cluster.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
+import { takeBackup } from '../../../client/backup/take.ts';
 import { describeKey } from '../../../client/cli/output/key-meaning.ts';
 import { describeStatus } from '../../../client/cli/output/status-text.ts';
 import { tableRights } from '../../../client/cli/security/role.ts';
 import { tenantMark } from '../../../client/formats/tenant-keys.ts';
 import { featurePrefix, queue, tenant } from '../../../client/index.ts';
 import { featureFamily } from '../../../client/keys/feature-keys.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
 import { readRecord } from '../../../client/schemas/records.ts';
 import { routerOf } from '../../../client/router-of.ts';
+import { Tag } from '../../../client/wire/messages/messages.ts';
 import { AuthenticatedClient } from '../../../node/access/authenticated-client.ts';
+import { SchemaService } from '../../../node/schemas/service.ts';
 import { simulate } from '../../../node/testing/index.ts';
 import { apiNodes } from '../../nodes.ts';
 import { tableNamed } from '../../sim/gateway/requests.ts';
+import { MemoryDisk } from '../../sim/memory-folder.ts';
+import { entriesIn, inCluster } from '../backup/scene.ts';
 import { failureOf } from '../embedded/helpers.ts';
 import { withGateway } from '../gateway/simulated.ts';
 
@@ -226,6 +234,37 @@ it('a role that is older than the tenants is limited to its tenant, also in an o
     await check();
     expect(await eve.erase(org('acme'))).toBe(0);
   });
+});
+
+it('a tenant’s role reads no other tenant while a restore has written the rows, but not the name of the tenants', async () => {
+  const backup = await inCluster(({ db, raw }) =>
+    prepare(db).then(() => takeBackup(raw, new MemoryDisk().folder('b'))),
+  );
+  await inCluster(
+    async ({ db, raw, cluster }) => {
+      const [ann, longer] = [await cluster.connect({ user: 'ann' }), counter.in('acme', 'secret-region')(1)];
+      const range = { from: encodeKey(longer), to: `${encodeKey(longer)}\0` };
+      const readAsRestore = (client) =>
+        new RawCluster(routerOf(client), {}).forRestore().during({}, (now) => entriesIn(now.rows(range)));
+      // With a node down, the restore writes by transactions.
+      cluster.crash('n3');
+      const refusing = vi
+        .spyOn(SchemaService.prototype, 'onRequest')
+        .mockImplementation((client, [, request]) =>
+          client.send([Tag.failed, request, 'change-refused', 'interrupted']),
+        );
+      onTestFinished(() => refusing.mockRestore());
+      await expect(restoreCluster(raw, backup)).rejects.toThrow('interrupted');
+      refusing.mockRestore();
+      expect(await readAsRestore(db)).toHaveLength(1);
+      await expect(readAsRestore(ann)).rejects.toMatchObject({ code: 'not-allowed' });
+
+      await restoreCluster(raw, backup);
+      await expect(ann.get(longer)).rejects.toMatchObject({ code: 'not-allowed' });
+      expect([await db.get(longer), await ann.count(org('acme'))]).toEqual([1, 0]);
+    },
+    { ...options, nodes: 3 },
+  );
 });
 
 it('the role of a service for all tenants creates, migrates and erases them', () => {
