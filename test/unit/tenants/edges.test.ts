@@ -188,10 +188,11 @@ it('the audit log selects exactly one tenant, and the ledger a space in it', asy
   await writer.close();
   const db = await opened(directory);
   const written = async (prefix) => {
-    const families = [];
-    for await (const { details } of db.auditLog.entries({ prefix, outcome: 'done' }))
-      families.push(details.keys[0][0].join());
-    return families;
+    const families = new Set();
+    // A write waits for this entry. Closing waits only a limited time for that of its result.
+    for await (const { details } of db.auditLog.entries({ prefix, outcome: 'requested' }))
+      families.add(details.keys[0][0].join());
+    return [...families];
   };
   expect([await written(org('a')), await written([['org']])]).toEqual([['org,a'], ['org,a', 'org,a,eu']]);
   await expect(db.ledger.add(org('a'))).rejects.toThrow('a space in the tenant');
