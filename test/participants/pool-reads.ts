@@ -39,6 +39,7 @@ export function testPoolReads(setUp, modes) {
   });
 
   testOvertaking(setUp);
+  testSuspension(setUp);
   testRowChecks(setUp);
   testSessions(setUp);
 }
@@ -109,6 +110,58 @@ function testOvertaking(setUp) {
       await look(on);
     });
     expect(seen).toEqual(['postgres/', 'postgres/bob', 'pg_monitor/ann', 'postgres/']);
+  });
+}
+
+function testSuspension(setUp) {
+  const options = { isolation: 'read committed', isHurried: true };
+  const user = "coalesce(current_setting('app.user', true), '')";
+  const texts = {
+    look: `SELECT ${user} AS who FROM counter`,
+    set: `SET LOCAL "app.user" = 'ann'`,
+    setBoth: "SELECT set_config('app.user', 'ann', true); SET LOCAL ROLE pg_monitor",
+    call: "SELECT sign_in('ann')",
+    trigger: 'INSERT INTO visits VALUES (1)',
+    defer: 'INSERT INTO postings VALUES (1)',
+    write: `UPDATE counter SET n = 1 RETURNING ${user} AS who`,
+  };
+  const schema = `
+    CREATE TABLE visits (n int); CREATE TABLE postings (n int);
+    CREATE FUNCTION sign_in(who text) RETURNS text LANGUAGE sql AS $$ SELECT become(who) $$;
+    CREATE FUNCTION visit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM become('ann'); RETURN NEW; END $$;
+    CREATE FUNCTION post() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NEW; END $$;
+    CREATE TRIGGER visit AFTER INSERT ON visits FOR EACH ROW EXECUTE FUNCTION visit();
+    CREATE CONSTRAINT TRIGGER post AFTER INSERT ON postings INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION post()`;
+
+  async function run(pool, program) {
+    const [clients, seen] = [{ a: await pool.connect(), b: await pool.connect(), pool }, []];
+    for (const [client, step] of program.split(' ').map((each) => each.split('.')))
+      seen.push((await clients[client].query(texts[step] ?? step)).rows?.[0]?.who);
+    clients.a.release();
+    clients.b.release();
+    return seen;
+  }
+
+  it('a local setting applies to its own transaction only, however it is made and whichever ends first', async ({
+    onTestFinished,
+  }) => {
+    const orm = await setUp('Kysely', 'postgres', options);
+    await orm.elsewhere(schema);
+    onTestFinished(() => orm.elsewhere('DROP TABLE visits, postings; DROP FUNCTION sign_in, visit, post'));
+    const joined = (program) => orm.joined((_, sql) => run(sql, program)).catch(textOf);
+    for (const program of [
+      'a.begin a.call pool.look a.look a.commit pool.look',
+      'a.begin a.trigger pool.write a.look a.commit pool.look',
+      'a.begin a.setBoth pool.write a.commit pool.look',
+      'a.begin a.set a.begin a.look pool.look a.rollback pool.look a.commit pool.look',
+      'a.begin a.set a.begin a.look pool.look a.commit pool.look a.commit pool.look',
+      'a.begin a.look b.begin b.call a.commit b.look b.commit pool.look',
+      'a.begin a.look b.begin b.look a.set b.commit a.look a.commit pool.look',
+      'a.begin a.set a.defer pool.write a.commit',
+    ])
+      expect(await joined(program), `${program}`).toEqual(await run(orm.pool, program));
+    for (const overlap of ['pool.defer', 'a.defer b.begin b.look b.commit'])
+      expect(await joined(`a.begin a.set ${overlap} a.commit`)).toContain('cannot isolate them');
   });
 }
 

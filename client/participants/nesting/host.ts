@@ -24,6 +24,8 @@ export interface ScopeSettings {
   readonly isSuspended: boolean;
   /** Without them, its statements might select other rows. */
   readonly affectsPlans: boolean;
+  /** The source of a function or trigger that it has run. */
+  noteCode(sql: string): void;
   setSuspended(isSuspended: boolean): Promise<void>;
 }
 
@@ -51,6 +53,8 @@ export interface SavepointHost<Result> extends SnapshotHost, LockHost, WriteHost
   trySetIsolation(level: string): Promise<void>;
   /** For a nested transaction of an ORM, if the server has local settings. */
   localSettings?(): LocalSettings;
+  /** Other than those of foreign and unique keys. */
+  hasDeferredTriggers?(tables: readonly string[]): Promise<boolean>;
   open(savepoint: string, isReadOnly: boolean): Promise<Scope>;
   /** What the driver returns for this command. */
   resultOf(command: string): Result;

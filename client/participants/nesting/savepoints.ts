@@ -18,6 +18,8 @@ import type { Guard } from '../sql-driver.ts';
 import { conflicts, harmless, isSavepointCommand, isUnaffected, isWriting } from './statement-traits.ts';
 import { isLocalSetting, takesLock, traitsOf, withoutAssumedTables, type Traits } from './statement-traits.ts';
 import { StatementTurns, type Access } from './statement-turns.ts';
+import { commitBeside, hasSettings, imposesModes, isSuspended, noteIndirectSettings } from './suspension.ts';
+import { resume, statementsIn, suspend, unlessAborted } from './suspension.ts';
 
 const levels = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'];
 const modes = `(?: read (?:write|only),?)?(?: isolation level (${levels.join('|')}))?(?:,? read (?:write|only))?`;
@@ -81,22 +83,6 @@ function callOf<Result>(borrower: Borrower, statement: Statement<Result>, enclos
 /** A loop may fill one array again for each statement. */
 function sentOf({ statement: { text, values }, traits }: Call<unknown>): Sent {
   return { text, values: Array.isArray(values) ? values.slice() : values, traits: traits() };
-}
-
-const hasSettings = ({ scope }: Nested): boolean => scope?.settings?.hasSettings === true;
-
-/** Whether its modes or settings would apply to the statements of others. In MySQL, SET LOCAL changes the session. */
-function imposesModes({ isReadOnly, scope, statements }: Nested): boolean {
-  const settings = scope?.settings;
-  return (
-    isReadOnly === true ||
-    (settings ? settings.hasSettings && !settings.isSuspended : [...statements.values()].some(isLocalSetting))
-  );
-}
-
-/** The rollback that must follow ends the settings too. */
-function unlessAborted(error: unknown): void {
-  if ((error as { code?: unknown }).code !== transactionFailed) throw error;
 }
 
 const overlapProblem =
@@ -214,10 +200,11 @@ export class Savepoints<Result> {
   #accessOfCall(call: Call<Result>): Access {
     const { borrower, enclosing, traits, agreedAt, isOverdue } = call;
     if (agreedAt === this.#sent) return 'independent';
+    const others = this.#othersOf(borrower);
+    if (!noteIndirectSettings(others, this.#indirect) && traits() !== harmless) return 'conflicting';
     const starts = borrower.open.some(({ scope }) => scope === undefined);
     const access = starts ? this.#accessOfStart(borrower, enclosing, traits) : this.#accessOf(borrower, traits);
     if (access === 'free') return access;
-    const others = this.#othersOf(borrower);
     if (this.#started.some(hasSettings) && !this.#maySuspend(call)) return 'conflicting';
     if (access !== 'conflicting' || !isRowWrite(traits()) || this.#orms.accessOf(enclosing) !== 'free') return access;
     if (others.some(imposesModes)) return access;
@@ -227,7 +214,7 @@ export class Savepoints<Result> {
   /** A rollback to a later savepoint would undo the suspension or its end. */
   #maySuspend({ borrower, statement }: Call<Result>): boolean {
     const others = this.#othersOf(borrower);
-    if (!others.some(hasSettings) && !this.#started.some(({ scope }) => scope?.settings?.isSuspended)) return true;
+    if (!others.some(hasSettings) && !this.#started.some(isSuspended)) return true;
     const isOfOrm = statement.isOfOrm || this.#orms.innermost !== undefined;
     return !isOfOrm && others.every((nested, i) => nested === this.#started[i]);
   }
@@ -294,8 +281,8 @@ export class Savepoints<Result> {
 
   async #noteBeside(call: Call<Result>, others: readonly Nested[]): Promise<void> {
     const traits = call.traits();
-    if (isRowWrite(traits))
-      await this.#indirect.load([traits, ...others.flatMap(({ statements }) => [...statements.values()])]);
+    if (isRowWrite(traits)) await this.#indirect.load([traits, ...statementsIn(others)]);
+    if (others.some(hasSettings)) await this.#refuseDeferredTriggers(call, others);
     const effects = this.#indirect.known([traits]);
     const isReading = effects?.every(({ kind, tables }) => kind === 'read' || tables?.length === 0) === true;
     for (const nested of others) {
@@ -316,6 +303,15 @@ export class Savepoints<Result> {
     }
   }
 
+  /** The server runs all pending triggers at once, with the settings of that moment. The start of a transaction does that too. */
+  async #refuseDeferredTriggers({ borrower, traits }: Call<Result>, others: readonly Nested[]): Promise<void> {
+    const effects = await this.#indirect.load([traits(), ...statementsIn(borrower.open.length > 0 ? others : [])]);
+    const written = effects.flatMap(({ kind, tables }) =>
+      kind === 'insert' || kind === 'write' ? (tables ?? []) : [],
+    );
+    if (written.length > 0 && (await this.#host.hasDeferredTriggers?.(written))) throw this.#refuseOverlap();
+  }
+
   /** After a failure the statement counts as conflicting. */
   async #inspect(call: Call<Result>, isFinal: boolean): Promise<void> {
     if ((this.#host.awaitsSnapshot === true && !isFinal) || !this.#maySuspend(call)) return;
@@ -326,9 +322,11 @@ export class Savepoints<Result> {
         this.#reads.note('SELECT');
         for (const nested of this.#started) nested.hasOldSnapshot = this.#reads.isOld(this.#level);
       }
-      await this.#indirect.load([traits(), ...this.#started.flatMap(({ statements }) => [...statements.values()])]);
+      await this.#indirect.load([traits(), ...statementsIn(this.#started)]);
+      noteIndirectSettings(this.#started, this.#indirect);
+      if (!this.#maySuspend(call)) return;
       const withSettings = this.#othersOf(borrower).filter(hasSettings);
-      for (const { scope } of withSettings.toReversed()) await scope?.settings?.setSuspended(true);
+      await suspend(withSettings);
       call.isOverdue = isFinal;
       const isAlone = [...borrower.within, ...borrower.open].every(({ isOpen }) => !isOpen);
       if (!isAlone || call.hasDiffered === true) return;
@@ -380,7 +378,7 @@ export class Savepoints<Result> {
     this.#sent++;
     if (this.#orms.note(enclosing) && /^\s*rollback\b/i.test(statement.text)) throw this.#refuseRollback();
     try {
-      for (const { scope } of own) await scope?.settings?.setSuspended(false);
+      await resume(own);
       if (others.length > 0) await this.#noteBeside(call, others);
       let text = await this.#host.before(statement, innermost !== undefined);
       const lead = isNested ? this.#host.leadOf?.(text) : undefined;
@@ -456,13 +454,22 @@ export class Savepoints<Result> {
     const { scope } = nested;
     const isLast = scope === undefined || this.#started.at(-1) === nested;
     if (scope !== undefined) this.#started.splice(this.#started.indexOf(nested), 1);
+    const others = this.#othersOf(borrower);
+    const enclosing = this.#started.filter((each) => !others.includes(each));
+    // Its end brings back the values of its start, when the enclosing settings were in effect.
+    if (scope !== undefined && enclosing.some(isSuspended)) {
+      if (!isLast) throw this.#refuseOverlap();
+      await resume([...enclosing, nested]).catch(unlessAborted);
+    }
+    const commit = async (): Promise<boolean> =>
+      scope === undefined ||
+      commitBeside(others, this.#indirect, () => scope.commit(isLast, this.#started.length === 0));
     const rollBack = async (): Promise<void> => {
       if (nested.isMixed || !isLast) throw this.#refuseRollback();
       await scope?.rollBack();
     };
     try {
-      if (commits && (await scope?.commit(isLast, this.#started.length === 0)) !== false)
-        return this.#host.resultOf('commit');
+      if (commits && (await commit())) return this.#host.resultOf('commit');
     } catch (error) {
       borrower.hasFailedCommit = true;
       await rollBack();

@@ -26,7 +26,8 @@ export const harmless: Traits = { kind: 'read', tables: [], words: '' };
 export const isSavepointCommand = (text: string): boolean =>
   /^\s*(?:savepoint|release|rollback\s+to)\s[^;]*[\s;]*$/i.test(text);
 
-export const isLocalSetting = ({ words }: Traits): boolean => /^(?:set\s+local\s[^;]*(?:;\s*|$))+$/.test(words);
+export const isLocalSetting = ({ words }: Traits): boolean =>
+  /^(?:(?:set\s+local\s[^;]*|select\s+set_config\s*\([^;()]*,\s*true\s*\)\s*)(?:;\s*|$))+$/.test(words);
 
 export const isWriting = ({ words }: Traits): boolean => /^(?:insert|update|delete|replace|merge|call)\b/.test(words);
 

@@ -90,6 +90,11 @@ export class PostgresLocalSettings implements LocalSettings, ScopeSettings {
     else if (fresh.length > 0) await this.#save(fresh);
   }
 
+  noteCode(sql: string): void {
+    const { names, hasUnknown } = settingsOfCode(sql);
+    this.hasSettings ||= hasUnknown || names.length > 0;
+  }
+
   /** Exchanges the values in effect with the saved ones. */
   async setSuspended(isSuspended: boolean): Promise<void> {
     if (isSuspended === this.isSuspended) return;

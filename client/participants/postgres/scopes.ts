@@ -200,6 +200,12 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     return new PostgresLocalSettings(this.#settingsHost);
   }
 
+  async hasDeferredTriggers(tables: readonly string[]): Promise<boolean> {
+    const select = `SELECT FROM pg_catalog.pg_trigger JOIN pg_catalog.pg_class c ON c.oid = tgrelid
+      WHERE tginitdeferred AND NOT tgisinternal AND lower(relname) = ANY($1::text[]) LIMIT 1`;
+    return (await this.#client.query(select, [tables])).rows.length > 0;
+  }
+
   async open(savepoint: string, isReadOnly: boolean): Promise<Scope> {
     const mayCheck = this.awaitsSnapshot || (await this.#checkEarlierWork());
     await this.#client.query(`SAVEPOINT ${savepoint}`);
