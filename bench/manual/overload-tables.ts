@@ -41,7 +41,7 @@ export const realOverload: Table<Report> = {
 
 const simulated = (name: string, options: string, seconds: number): Section => ({
   name: `overload-${name}`,
-  command: `overload --part simulated --seconds 7 ${options}`,
+  command: `overload --part simulated ${options}`,
   trial: '--nodes 3 --percent 200 --seconds 1',
   seconds,
 });
@@ -50,10 +50,11 @@ export const simulatedOverload: Table<Report> = {
   name: 'overload',
   isSimulated: true,
   sections: [
-    simulated('puts', '--nodes 3 --workload put --percent 50,200,1000', 40),
-    simulated('slow-disks', '--nodes 3 --workload put --resource disk --disk-rate 100 --percent 1000', 10),
-    simulated('seven-disks', '--nodes 7 --workload put --resource disk --percent 1000', 30),
-    simulated('seven-links', '--nodes 7 --workload list --resource link --percent 1000', 10),
+    // A limited disk alternates between flushes and background writes, so a run must cover several of those cycles.
+    simulated('puts', '--seconds 30 --nodes 3 --workload put --percent 50,200,1000', 120),
+    simulated('slow-disks', '--seconds 30 --nodes 3 --workload put --resource disk --disk-rate 100 --percent 1000', 10),
+    simulated('seven-disks', '--seconds 7 --nodes 7 --workload put --resource disk --percent 1000', 30),
+    simulated('seven-links', '--seconds 7 --nodes 7 --workload list --resource link --percent 1000', 10),
   ],
   text: (reports) => {
     const rows = reports.flatMap(({ settings: { diskRate }, curves }) =>

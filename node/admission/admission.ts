@@ -26,6 +26,7 @@ export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly flushMs: () => Delay;
   /** The time within which half of the other nodes flush. A commit needs them even if this node's disk is quick. */
   readonly majorityFlushMs: () => number;
+  readonly isWritingInBackground: () => boolean;
   /** The longest flush that another node reports. */
   readonly peerFlushMs: () => number;
   readonly linkQueueMs: () => number;
@@ -50,6 +51,7 @@ export class Admission {
   #traffic = { atMs: 0, bytes: 0 };
   #quietRoundTripMs = 0;
   #quietFlushMs = Number.POSITIVE_INFINITY;
+  #steadyFlushMs = 0;
   #overloadedSinceMs: number | null = null;
 
   constructor(options: AdmissionOptions) {
@@ -129,7 +131,10 @@ export class Admission {
     this.#quietFlushMs = Math.min(this.#quietFlushMs, highMs);
     window.flushMs = Math.min(this.#quietFlushMs, lowMs);
     this.reads.window.steadyMs = presentMs;
-    window.steadyMs = Math.max(lowMs, this.#options.majorityFlushMs()) + presentMs;
+    // Background writes lengthen flushes even at the smallest window. But the load has caused them, so they are no latency.
+    const ceilingMs = this.#options.isWritingInBackground() ? this.#steadyFlushMs : Infinity;
+    this.#steadyFlushMs = Math.min(ceilingMs, Math.max(lowMs, this.#options.majorityFlushMs()));
+    window.steadyMs = this.#steadyFlushMs + presentMs;
     if (this.slowWrites.isInUse) this.slowWrites.window.flushMs = Math.max(lowMs, this.#options.peerFlushMs());
     if (nowMs() - this.#traffic.atMs < tuning.quietMs) return;
     const bytes = trafficBytes();

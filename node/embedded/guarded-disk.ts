@@ -91,6 +91,7 @@ export class GuardedDisk implements Disk {
     this.#logs.add(log);
     return {
       write: (position, chunks, done) => this.#track('journal', (end) => log.write(position, chunks, end), done),
+      isFilling: () => log.isFilling?.() === true,
       hasFailed: () => log.hasFailed?.() === true,
       close: () => {
         this.#logs.delete(log);

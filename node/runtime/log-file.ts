@@ -84,6 +84,10 @@ export class RealLogFile implements LogFile {
     else this.#begin(write);
   }
 
+  isFilling(): boolean {
+    return this.#state === 'filling';
+  }
+
   hasFailed(): boolean {
     return this.#error !== null;
   }

@@ -85,7 +85,7 @@ export class RealDisk implements Disk {
     // Checked after the write, so that nothing is acknowledged that began after a deletion.
     return {
       write: (position, chunks, done) => file.write(position, chunks, (error) => done(error ?? loss())),
-      hasFailed: () => file.hasFailed(), close: () => file.close(),
+      isFilling: () => file.isFilling(), hasFailed: () => file.hasFailed(), close: () => file.close(),
     };
   }
 

@@ -203,6 +203,7 @@ export interface LogFile {
    * change the chunks once it has ended. A write beyond the end extends the file.
    */
   write(position: number, chunks: readonly Uint8Array[], done: (error?: Error) => void): void;
+  isFilling?(): boolean;
   /** Filling the file or a write has failed, so every further write would. */
   hasFailed?(): boolean;
   close(): void;

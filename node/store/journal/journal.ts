@@ -169,6 +169,11 @@ export class Journal {
     else if (nowMs - this.#lastSeen.sinceMs >= idleAfterMs) this.removeExtraSpares(1);
   }
 
+  /** Whether a new segment is being filled with zeros. */
+  get isFilling(): boolean {
+    return this.#segments.isFilling;
+  }
+
   removeExtraSpares(count = Infinity): void {
     try {
       if (this.#segments.hasExtraSpares) this.#segments.removeExtraSpares(count);

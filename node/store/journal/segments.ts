@@ -169,6 +169,10 @@ export class Segments {
     this.#sweep();
   }
 
+  get isFilling(): boolean {
+    return this.#spares[0]?.log?.isFilling?.() === true || this.#current?.log.isFilling?.() === true;
+  }
+
   /** Whether there are more spare files than an idle node keeps. */
   get hasExtraSpares(): boolean {
     return this.#spares.length > sparesMax;

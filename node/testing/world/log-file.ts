@@ -58,6 +58,10 @@ export class SimLogFile implements LogFile {
     else this.#begin(write);
   }
 
+  isFilling(): boolean {
+    return this.#state === 'filling';
+  }
+
   hasFailed(): boolean {
     return this.#error !== null;
   }

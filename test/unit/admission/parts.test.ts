@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { DeadlineQueue } from '../../../client/wire/transport/deadline-queue.ts';
 import { DelayWindow } from '../../../client/wire/transport/delay-window.ts';
 import { Account } from '../../../node/admission/account.ts';
+import { Admission } from '../../../node/admission/admission.ts';
 import { Gate } from '../../../node/admission/gate.ts';
 
 /** Keeps windows full for 40 s in front of one bottleneck, and measures the last 20 s. */
@@ -112,4 +113,24 @@ describe('a gate', () => {
     expect(enter(new Account(null, ''), 100, 4e6).at(-1).state).toBe('ended');
     expect(enter(new Account(null, ''), 1, 4e6)[0].state).toBe('waiting');
   });
+});
+
+it('a flush that a background write has lengthened does not count as latency', () => {
+  const disk = { flushMs: 0, isBusy: false };
+  const zeros = ['nowMs', 'wallMs', 'distanceMs', 'roundTripMs', 'trafficBytes'].map((name) => [name, () => 0]);
+  const admission = new Admission({
+    ...Object.fromEntries(zeros),
+    flushMs: () => [disk.flushMs, disk.flushMs],
+    majorityFlushMs: () => disk.flushMs,
+    isWritingInBackground: () => disk.isBusy,
+  });
+  const steadyMsAt = (flushMs, isBusy) => {
+    Object.assign(disk, { flushMs, isBusy });
+    admission.tick();
+    return admission.writes.window.steadyMs;
+  };
+  expect(steadyMsAt(5, false)).toBe(5);
+  expect(steadyMsAt(300, true)).toBe(5);
+  expect(steadyMsAt(300, false)).toBe(300);
+  expect(steadyMsAt(20, true)).toBe(20);
 });
