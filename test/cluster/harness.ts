@@ -182,7 +182,7 @@ export class TestCluster {
   /** Starts the nodes, and waits until the cluster would survive the crash of any of them. */
   async startWhole(): Promise<void> {
     await this.start();
-    const db = await connect({ nodes: this.urls, connectTimeoutMs: hangingMs });
+    const db = await connect({ nodes: this.urls, connectTimeoutMs: 60_000 });
     await untilWhole(db).finally(() => db.close());
   }
 
