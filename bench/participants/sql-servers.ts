@@ -180,6 +180,8 @@ export class SqlServers {
   async #startMariadb(options: readonly string[], create = fromScratch): Promise<void> {
     const cwd = this.#servers.makeDirectory('mariadb', true);
     const common = ['--no-defaults', `--datadir=${path.join(cwd, 'data')}`, '--loose-innodb-log-file-size=32M'];
+    // A starting server deletes all temporary tables in this directory, which can crash another server that shares it.
+    common.push(`--tmpdir=${cwd}`);
     const setUp = ['--auth-root-authentication-method=normal', '--skip-test-db', '--skip-name-resolve'];
     create(mysqld ?? program('mariadbd'), path.join(cwd, 'data'), () => {
       if (mysqld === undefined)
