@@ -2,7 +2,8 @@
 import { pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import { decodeKey, type Key } from '../keys/keys.ts';
-import { decodePrefix, encodeExactPrefix, type Prefix } from '../keys/prefix.ts';
+import { decodePrefix, type Prefix } from '../keys/prefix.ts';
+import { encodeExactPrefix } from '../keys/tenant-selector.ts';
 import { invalid, type OperationOptions } from '../options.ts';
 import {
   entryChains,

@@ -1,5 +1,6 @@
 /** The `audit` option of `open`. */
-import { encodeExactPrefix, type Prefix } from '../keys/prefix.ts';
+import type { Prefix } from '../keys/prefix.ts';
+import { encodeExactPrefix } from '../keys/tenant-selector.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import { auditBytes, auditPrefixesMax, type AuditSettings } from '../formats/audit/settings.ts';
 

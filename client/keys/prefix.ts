@@ -1,6 +1,5 @@
 /** Key prefixes, on which rights are granted. */
 import { decodeKey, encodeKey, type EncodedKey, type Key } from './keys.ts';
-import { tenantOf } from './tenant-selector.ts';
 import { DtpError } from '../wire/errors.ts';
 
 /**
@@ -17,9 +16,6 @@ export function encodePrefix(prefix: Key): EncodedKey {
   const encoded = encodeKey(prefix);
   return prefix.length === 1 && Array.isArray(prefix[0]) ? encoded.slice(0, -familyEnd.length) : encoded;
 }
-
-/** Like `encodePrefix`, but the selector of a tenant does not cover the tenants with further parts. */
-export const encodeExactPrefix = (prefix: Key): EncodedKey => tenantOf(prefix)?.encoded ?? encodePrefix(prefix);
 
 /** Always returns a tuple, also for a single string. */
 export function decodePrefix(encoded: EncodedKey): Prefix {

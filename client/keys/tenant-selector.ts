@@ -4,7 +4,8 @@ import { inspect } from '../inspect.ts';
 import { invalid } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import type { PlainPart } from './key-parts.ts';
-import type { EncodedKey } from './keys.ts';
+import type { EncodedKey, Key } from './keys.ts';
+import { encodePrefix } from './prefix.ts';
 import type { SpaceDefinition } from './space.ts';
 
 export interface SelectedTenant {
@@ -42,3 +43,6 @@ export function requireWithin(tenant: SelectedTenant | undefined, from: EncodedK
   const message = `This snapshot is limited to the tenant ${inspect(tenant.family)}. To read other keys, use one of the whole database.`;
   throw new DtpError('invalid-argument', message, { argument: 'key', tenant: tenant.family });
 }
+
+/** Like `encodePrefix`, but the selector of a tenant does not cover the tenants with further parts. */
+export const encodeExactPrefix = (prefix: Key): EncodedKey => tenantOf(prefix)?.encoded ?? encodePrefix(prefix);

@@ -60,5 +60,7 @@ export function isBootstrapped(nodes: readonly NodeStatus[], ids: readonly strin
   const isConnected = (node: NodeStatus): boolean =>
     (node['peers'] as { id: string; up: boolean }[]).every(({ id, up }) => up || !ids.includes(id));
   const isFounded = (node: NodeStatus): boolean => (node['foundedOnDisk'] ?? node['founded']) === true;
-  return ids.every((id) => nodes.some((node) => node.id === id && node.reachable && isFounded(node) && isConnected(node)));
+  return ids.every((id) =>
+    nodes.some((node) => node.id === id && node.reachable && isFounded(node) && isConnected(node)),
+  );
 }
