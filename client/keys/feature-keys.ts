@@ -23,6 +23,12 @@ export function featureOf(key: unknown): { feature: Feature; name: string } | un
   return { feature: family[1] as Feature, name: String(family[2]) };
 }
 
+/** Whether this is the row by which a handler's transaction proves its commit. It does not count towards the limits. */
+export function isProofKey(key: unknown): boolean {
+  const isOfJobs = ['queue', 'saga', 'workflow'].includes(featureOf(key)?.feature ?? '');
+  return isOfJobs && (key as unknown[][])[0]?.[3] === 'proof';
+}
+
 /**
  * The prefix of all rows of a feature, or of those under one name, such as one queue or the indexes of one space.
  *

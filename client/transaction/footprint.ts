@@ -17,8 +17,8 @@ import type { Cache } from './cache.ts';
 import { SpaceClaims } from './space-claims.ts';
 import { newerOf, nothingCarried, offeredBy, type Carried, type FlatRows, type Offered } from './carried.ts';
 import {
-  type Body, type Operations, type Value, type Version, levelOfExpiryOperations, operationKinds, operationStride, type OperationKind,
-  levelOfRenewals,
+  type Body, type Operations, type Value, type Version, operationKinds, operationStride, type OperationKind,
+  levelOfExtraKey, levelOfRenewals,
 } from '../wire/messages/transaction.ts';
 
 export interface Write {
@@ -90,7 +90,7 @@ export interface Listed extends KeyRange {
   readonly gap: Span | null;
 }
 
-const noRanges: readonly Listed[] = [];
+export const noRanges: readonly Listed[] = [];
 
 /** A transaction as it is sent, keys in the order of (partition, key) that all nodes agree on. */
 export interface Order {
@@ -147,6 +147,7 @@ export class Footprint {
   #indexRows: Map<EncodedKey, Offered> | undefined;
   #pages: ListPages | undefined;
   #claims: SpaceClaims | undefined;
+  #extra: Entry | undefined;
   #risk = 0;
   #bytes = 0;
   #operations = 0;
@@ -292,6 +293,11 @@ export class Footprint {
     entry.change = { kind: 'write', value };
   }
 
+  /** One small write that does not count towards the limits. The attempt must not touch its key otherwise. */
+  writeExtra(key: Key, value: Value): void {
+    this.#extra = { ...this.#newEntry(encodeKey(key)), change: { kind: 'write', value }, changedAs: key };
+  }
+
   /** Adds an operation behind those that the key has already. */
   operate(entry: Entry, operation: Operation): void {
     this.#enforceLimits();
@@ -334,6 +340,10 @@ export class Footprint {
 
   get keyCount(): number {
     return this.#entries.size;
+  }
+
+  get byteCount(): number {
+    return this.#bytes;
   }
 
   get changedKeys(): EncodedKey[] {
@@ -383,8 +393,10 @@ export class Footprint {
       if (entry.read === 'presumed' && what === 'all') reads.push(entry);
       if (entry.change !== null && what === 'all') changes.push(entry);
     }
+    if (this.#extra !== undefined && what === 'all') changes.push(this.#extra);
     const plain = orderOf(reads.sort(byPartitionAndKey), changes.sort(byPartitionAndKey));
     if (plain.operations !== null && this.hasRenewals) plain.level = levelOfRenewals;
+    if (this.#extra !== undefined && this.#entries.size === limits.transactionKeysMax) plain.level = levelOfExtraKey;
     if (this.#claims !== undefined && changes.length > 0) plain.claims = this.#claims.flatFor(changes);
     const order = this.wantsResults ? { wantsResults: true, ...plain } : plain;
     return ranges.length === 0 ? order : withRanges(order, ranges);
@@ -392,7 +404,7 @@ export class Footprint {
 
   /** A key is cheaper to validate than a range. The range stays if there is no room, or if the attempt has read another version too. */
   #becomesRead({ isPoint, from: key, at }: Listed): boolean {
-    if (!isPoint || this.#entries.size >= limits.transactionKeysMax) return false;
+    if (!isPoint || this.#entries.size + Number(this.#extra !== undefined) >= limits.transactionKeysMax) return false;
     const entry = this.#entries.get(key) ?? this.#newEntry(key);
     if (entry.read === 'seen' || entry.read === 'presumed') return entry.value !== null && entry.version === at;
     entry.read = 'seen';
@@ -471,17 +483,6 @@ export function* keysOf({ reads, writes, operations }: Order): Generator<Encoded
 export function onlyKeyWritten({ reads, writes, operations }: Order): EncodedKey | undefined {
   if (reads.length > 0 || writes.length / 2 + (operations?.length ?? 0) / operationStride !== 1) return undefined;
   return (writes[0] ?? operations?.[1]) as EncodedKey;
-}
-
-/** The order of a lone write, as a whole transaction. */
-export function orderOfWrite(key: EncodedKey, partition: number, value: Value): Order {
-  return { reads: [], writes: [key, value], operations: null, ranges: noRanges, partitions: [partition] };
-}
-
-/** The order of a lone `expire` or `replace`. */
-export function orderOfExpiry(key: EncodedKey, partition: number, kind: OperationKind, operand: Value): Order {
-  const operations = [operationKinds.indexOf(kind), key, operand, null, null];
-  return { reads: [], writes: [], operations, ranges: noRanges, partitions: [partition], level: levelOfExpiryOperations };
 }
 
 function byPartitionAndKey(a: Entry, b: Entry): number {

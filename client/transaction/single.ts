@@ -5,7 +5,7 @@ import type { CallSubject } from '../connection/call-trace.ts';
 import { Commit, pauseMs, type Committer } from './commit.ts';
 import { readDirectly } from './direct-get.ts';
 import { expiring, valueExpiryNames, type ValueExpiry } from '../keys/expiring.ts';
-import { orderOfExpiry, orderOfWrite, type Order } from './footprint.ts';
+import { noRanges, type Order } from './footprint.ts';
 import { inspect } from '../inspect.ts';
 import { encodeKey, type EncodedKey, type Key } from '../keys/keys.ts';
 import { operationOptionNames, protocolOf, refuseUnknown, type OperationOptions, type WriteOptions } from '../options.ts';
@@ -16,7 +16,7 @@ import { encodeFor, withKey } from '../keys/stored.ts';
 import type { Timer } from '../wire/environment.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
 import { AbortReason, Tag, type Aborted } from '../wire/messages/messages.ts';
-import type { Value, Version } from '../wire/messages/transaction.ts';
+import { levelOfExpiryOperations, operationKinds, type OperationKind, type Value, type Version } from '../wire/messages/transaction.ts';
 import { DtpError } from '../wire/errors.ts';
 
 /** A linearizable read of one key. */
@@ -191,4 +191,15 @@ export class WriteCall extends Call<Written> implements Committer {
   commitFails(error: DtpError): void {
     this.fail(withKey(error, this.#key));
   }
+}
+
+/** The order of a lone write, as a whole transaction. */
+function orderOfWrite(key: EncodedKey, partition: number, value: Value): Order {
+  return { reads: [], writes: [key, value], operations: null, ranges: noRanges, partitions: [partition] };
+}
+
+/** The order of a lone `expire` or `replace`. */
+function orderOfExpiry(key: EncodedKey, partition: number, kind: OperationKind, operand: Value): Order {
+  const operations = [operationKinds.indexOf(kind), key, operand, null, null];
+  return { reads: [], writes: [], operations, ranges: noRanges, partitions: [partition], level: levelOfExpiryOperations };
 }

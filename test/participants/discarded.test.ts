@@ -5,6 +5,8 @@ import { takeBackup } from '../../client/backup/take.ts';
 import { featurePrefix, queue, space } from '../../client/index.ts';
 import { clusterStore, http, tccService } from '../../client/participants/http.ts';
 import { featureMark } from '../../client/wire/placement/feature-range.ts';
+import { encodeValue } from '../../client/wire/values/values.ts';
+import { QueueKeys } from '../../client/layers/queue/rows/rows.ts';
 import { simulate } from '../../node/testing/index.ts';
 import { MemoryDisk } from '../sim/memory-folder.ts';
 import { strand } from '../sim/planted/held-keys.ts';
@@ -60,6 +62,21 @@ it.each([
     expect(await db.get('untouched')).toBe(1);
     await db.participants.decide(branch, 'commit', { changed });
     for (const key of keys) expect(await db.get(key)).toBe(expected[key]);
+  }),
+);
+
+it.each(['commit', 'rollback'])('a full transaction keeps the proof of its start after a report of %s', (decision) =>
+  inCluster(async ({ db }) => {
+    const proof = new QueueKeys(queue('mails')).proof('p');
+    let count;
+    const { branch, report } = await strand(db, (tx) => {
+      tx.footprint.writeExtra(proof, encodeValue(true));
+      // The branch's record is the last key.
+      for (count = 0; tx.keyCount < 999; count++) tx.set([['rows'], count], 1);
+    });
+    await report(decision);
+    if (decision === 'rollback') await db.participants.decide(branch, 'commit');
+    expect([await db.get(proof), await db.count([['rows']])]).toEqual([true, count]);
   }),
 );
 

@@ -1,4 +1,5 @@
 /** The writes that a rollback or a restore has discarded (formats/holds.ts), and how an operator makes them after all. */
+import { isProofKey } from '../../keys/feature-keys.ts';
 import type { Router } from '../../connection/routing.ts';
 import { discardCauseIn, HoldRows, noteKeyOf, withheldIn } from '../../formats/holds.ts';
 import { decodeKey, encodeKey, type Key } from '../../keys/keys.ts';
@@ -88,8 +89,10 @@ export class Discarded {
       ...(await rowOf(router, this.#record)),
       value: record === undefined ? null : encodeValue(record),
     };
-    const puts = [recordPut, ...writes, ...reads, ...(await this.#deletions())];
-    // The writes and the record were one transaction before, so only deletions can be left over.
+    const proofs = writes.filter(({ key }) => isProofKey(decodeKey(key)));
+    const counted = writes.filter((each) => !proofs.includes(each));
+    const puts = [recordPut, ...counted, ...reads, ...proofs, ...(await this.#deletions())];
+    // The writes and the record were one transaction before, so only deletions and its extra key can be left over.
     const rest = puts.splice(limits.transactionKeysMax);
     if (!(await new BatchCall(router, puts, {}, { byHand: true, completes: this.#record, claims }).begin()))
       return false;

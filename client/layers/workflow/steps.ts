@@ -137,6 +137,8 @@ export class StepAttempt {
   readonly #earlier: OpenStep | undefined;
   #knownRounds: AttemptRounds | undefined;
   #willRepeat = false;
+  /** The step's function may go on after the attempt was abandoned. */
+  #hasReturned = false;
   readonly #beganAt = nextMoment();
   readonly #record: { readonly startMs: number; readonly attempts: number };
   /** Node.js creates its signal on first use, which is the costly part. */
@@ -245,7 +247,9 @@ export class StepAttempt {
           reject(reason as Error);
           controller.abort(reason);
         };
-        inPart('step', () => withOrigin(origin, () => fn?.(context as never))).then(resolve, reject);
+        void inPart('step', () => withOrigin(origin, () => fn?.(context as never)))
+          .then(resolve, reject)
+          .then(() => (this.#hasReturned = true));
       });
     } finally {
       slot.calls--;
@@ -261,6 +265,7 @@ export class StepAttempt {
       consumer,
       { serial: serialOfStep(run, label), id: rows.id, label },
       stored,
+      () => !this.#hasReturned,
     ));
   }
 

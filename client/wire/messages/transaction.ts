@@ -61,6 +61,8 @@ export const isGlobalOperation = (kind: unknown): boolean =>
 export const levelOfExpiryOperations = 3;
 /** A coordinator of a lower feature level does not know `renew`. */
 export const levelOfRenewals = 6;
+/** A coordinator accepts one key beyond the limit, if that is a feature's row which the transaction only writes. */
+export const levelOfExtraKey = 6;
 /** Fields per operation in `Operations`. */
 export const operationStride = 5;
 

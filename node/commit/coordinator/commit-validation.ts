@@ -3,6 +3,7 @@ import type { ErrorCode } from '../../../client/wire/errors.ts';
 import { fieldsOf } from '../../../client/wire/messages/fields.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import type { Commit } from '../../../client/wire/messages/messages.ts';
+import { isFeatureKey } from '../../../client/wire/placement/feature-range.ts';
 import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
 import { objectionToEpoch } from '../../membership/client-view.ts';
 import { groupDown, groupDownAmong } from '../../membership/reachable.ts';
@@ -99,7 +100,7 @@ export class CommitValidation {
       marks.length === 0 ? body.readKeys : body.readKeys.concat(marks),
       operands.length === 0 ? body.writeKeys : body.writeKeys.concat(operands),
     );
-    if (bytes.length > bodyBytesMax || place.keys.length > limits.transactionKeysMax) return refused(...tooLarge);
+    if (bytes.length > bodyBytesMax || hasTooManyKeys(place, body)) return refused(...tooLarge);
     const down =
       groupDown(topology, isStaying, place.keys) ??
       (body.ranges.length === 0 ? null : groupDownAmong(topology, isStaying, body.partitions));
@@ -115,4 +116,12 @@ export class CommitValidation {
     const { fault } = clock;
     return fault === null || keys.every(isReserved) ? null : `on node ${topology.self} ${fault}`;
   }
+}
+
+/** See `levelOfExtraKey`. The extra key is not read, because a request to a replica has room only for the limit. */
+function hasTooManyKeys({ keys }: Place, { readKeys, writeKeys }: ParsedBody): boolean {
+  const surplus = keys.length - limits.transactionKeysMax;
+  if (surplus !== 1) return surplus > 1;
+  const read = new Set(readKeys);
+  return !writeKeys.some((key) => isFeatureKey(key) && !read.has(key));
 }

@@ -61,6 +61,11 @@ const owner = { serial: 'job', id: 'job' };
 const never = () => forever();
 const later = () => Promise.reject(new RetryLater({ delayMs: 1_500 }));
 const startWith = (id: string) => (db) => db.transaction((tx) => tx.startWorkflow('w', null, { id }));
+const afterReceipt = (tx, hook) =>
+  tx.attempt().beforeCommit('prepare', (last) => last.attempt().beforeCommit('prepare', hook));
+/** As index entries do, after all other writes. */
+const fillUp = (tx) =>
+  tx.attempt().beforeCommit('rows', (last) => upTo(1_000 - last.keyCount).forEach((i) => last.set(['filler', i], i)));
 const receiptsIn = (db) =>
   Promise.all(
     [jobs, { feature: 'workflow', name: 'poller' }].flatMap((each) =>
@@ -143,13 +148,14 @@ describe.each(['job', 'step'])('what a %s starts outside done', (kind) => {
   });
 
   const torn =
-    ({ commits = true, fillers = 0 }) =>
+    ({ commits = true }) =>
     (_db, { other, crash }) =>
       other
         .transaction((tx) => {
           tx.startWorkflow('w', null, { id: 'a' });
-          for (const i of upTo(fillers)) tx.set(['filler', i], i);
-          tx.attempt().beforeCommit('prepare', () => (void crash(), commits ? undefined : later()));
+          // One kind covers a transaction that has no room left.
+          if (kind === 'job') fillUp(tx);
+          afterReceipt(tx, () => (void crash(), commits ? undefined : later()));
         })
         .then(never, never);
 
@@ -159,10 +165,23 @@ describe.each(['job', 'step'])('what a %s starts outside done', (kind) => {
   it('keeps its keys if that start has not committed', () =>
     expectSame([[torn({ commits: false })], [later], [elsewhere, later], [a]], [[a, later], [a]], 2));
 
-  it('warns if that transaction had no room for a proof', async () => {
-    const { keys, warnings } = await keysOf(kind, [[torn({ fillers: 980 })], [later], [elsewhere]]);
-    expect([new Set(keys[0]).size, warnings]).toEqual([2, [expect.stringContaining('unknown outcome')]]);
-  });
+  it.each(['stopped', 'closed'])('is never left unrecorded by a handler whose worker is %s', (end) =>
+    inCluster(async ({ db, cluster, sleep }) => {
+      const own = await cluster.connect();
+      let outcome;
+      const handle = async () => {
+        await sleep(2_000);
+        outcome = await a(db).catch(({ code }) => code);
+      };
+      await db.transaction((tx) => (kind === 'job' ? tx.enqueue(jobs, null) : tx.startWorkflow('poller', null)));
+      const poller = workflow('poller', (wf) => wf.step('poll', handle));
+      const worker = kind === 'job' ? own.work(jobs, handle, quiet) : own.runWorkflow(poller, quiet);
+      await sleep(500).then(() => worker.stop({ graceMs: 0 }));
+      if (end === 'closed') await own.close();
+      await sleep(2_500);
+      expect([outcome, (await receiptsIn(db)).length]).toEqual(end === 'closed' ? ['closed', 0] : ['a', 1]);
+    }),
+  );
 
   it('keeps its rows while it waits, and leaves none after a cancellation', () =>
     withRun(async ({ db, start, work, cancel, sleep }) => {
@@ -187,8 +206,8 @@ describe.each(['job', 'step'])('what a %s starts outside done', (kind) => {
     }));
 });
 
-it('deletes the rows of a job that has used too many ids, and repeats no round', () =>
-  withRun(async ({ db, until }) => {
+it('keeps the round of each id beyond 100,000, and warns of the rows', () =>
+  withRun(async ({ db }) => {
     const [host, warnings] = [{ db, keys: new QueueKeys(jobs), router: routerOf(db) }, warningsOf(db)];
     const ids = Object.fromEntries(upTo(200).map((i) => [i, 1]));
     let stored = { round: 1, idRounds: { round: { latest: 1, least: 0, ids, overflow: 99_999 } } };
@@ -201,10 +220,53 @@ it('deletes the rows of a job that has used too many ids, and repeats no round',
     };
     const rows = () => db.count(host.keys.overflowRounds(owner.serial));
     expect([await use('a'), await use('a'), await rows(), warnings]).toEqual([0, 1, 1, []]);
-    expect([await use('b'), await use('a'), await use('b'), await use('b')]).toEqual([0, 4, 4, 5]);
+    expect([await use('b'), await use('a'), await use('b'), await use('c')]).toEqual([0, 2, 1, 0]);
     expect(warnings).toEqual([expect.stringContaining('100000 ids')]);
-    await until(async () => (await rows()) === 0);
   }));
+
+it('settles any number of unconfirmed starts by their proofs, once RetryLater has committed', () =>
+  withRun(async ({ db }) => {
+    const host = { db, keys: new QueueKeys(jobs), router: routerOf(db) };
+    await db.transaction((tx) => {
+      for (const serial of upTo(120).map(String)) {
+        const proof = { feature: 'queue', name: 'jobs', serial };
+        tx.set(host.keys.receipts(owner.serial, serial), { uses: [['round', serial, 0]], isUnconfirmed: true, proof });
+        if (+serial % 2 === 1) tx.set(host.keys.proof(serial), true);
+      }
+    });
+    const stored = { round: 1, idRounds: { round: { latest: 1, least: 0, ids: {}, hasDoubts: true } } };
+    const end = (tx) => new AttemptRounds(host, owner, stored).end(tx);
+    const roundsWith = (counts) =>
+      db.transaction((tx) =>
+        Promise.all(
+          ['0', '1', '98', '99'].map((id) => new AttemptRounds(host, owner, counts).roundOf(tx, 'round', id, db)),
+        ),
+      );
+    await expect(db.transaction((tx) => end(tx).then(later))).rejects.toThrow(RetryLater);
+    expect(await roundsWith(stored)).toEqual([0, 0, 0, 0]);
+    expect(await roundsWith(await db.transaction(end))).toEqual([0, 1, 0, 1]);
+  }));
+
+it('leaves all 1,000 keys to a transaction that starts a run for each job of a batch', () =>
+  withRun(
+    async ({ db }) => {
+      const errors = [];
+      await db.transaction((tx) => upTo(3).map((i) => tx.enqueue(jobs, i)));
+      const handle = (batch) =>
+        db.transaction((tx) => {
+          for (const { id } of batch.jobs) tx.startWorkflow('w', null, { id });
+          tx.attempt().beforeCommit('rows', (last) =>
+            upTo(1_000 - 4 * batch.jobs.length).forEach((i) => last.set(['filler', i], i)),
+          );
+        });
+      await db
+        .workBatches(jobs, handle, { size: 3, waitMs: 500, maxAttempts: 1, onError: (error) => errors.push(error) })
+        .idle();
+      const proofs = await db.count(new QueueKeys({ feature: 'workflow', name: 'w' }).under('proof'));
+      expect([errors, await db.count(['filler']), proofs]).toEqual([[], 988, 0]);
+    },
+    { nodes: 3 },
+  ));
 
 it('ends the rounds of the ids of a transaction that is full', () =>
   withRun(async ({ db, until }) => {

@@ -5,50 +5,20 @@
  * The attempt can crash, so a start stores a receipt in its own transaction. `RetryLater` turns the receipts into the job's `Rounds`.
  */
 import assert from 'node:assert';
-import type { Router } from '../../../connection/routing.ts';
 import type { Key } from '../../../keys/keys.ts';
 import { inSlices } from '../../../ranges/steps.ts';
-import { routerOf } from '../../../router-of.ts';
 import type { Transaction } from '../../../transaction/transaction.ts';
 import { DtpError } from '../../../wire/errors.ts';
-import { limits } from '../../../wire/limits.ts';
 import type { Handle } from '../../handle.ts';
-import type { LimitedHandle } from '../limited.ts';
-import { yearMs, type QueueName } from '../queue.ts';
 import { warnOnce } from './origin.ts';
+import { addToReceipt, type Receipt, type RoundsHost, type Target, type Use } from './receipts.ts';
 import { deleteRounds, listOwner, type RoundOwner } from './round-owners.ts';
-import { allRounds, nextSerial, QueueKeys, timeOf, type IdRounds, type RoundName, type Rounds } from './rows.ts';
+import { allRounds, QueueKeys, type IdRounds, type RoundName, type Rounds } from './rows.ts';
 import { beside } from './settings.ts';
-
-export interface RoundsHost {
-  readonly db: LimitedHandle<Transaction>;
-  readonly keys: QueueKeys;
-  readonly router: Router;
-  readonly hasEnded: boolean;
-}
-
-/** `id` is a digest of the chosen id and its target. */
-type Use = readonly [name: RoundName, id: string, round: number];
-
-interface Receipt {
-  readonly uses: readonly Use[];
-  /** It was stored ahead of a transaction that could not include it, and whose outcome is not known. */
-  readonly isUnconfirmed?: true;
-  /** The row that such a transaction writes in its own database, if it has room for one. */
-  readonly proof?: QueueName & { readonly serial: string };
-  /** It was unconfirmed at a `RetryLater`. Only the next use of an id has the connection to look for the proof. */
-  readonly isInDoubt?: true;
-}
 
 interface ReceiptRow {
   readonly key: Key;
   readonly value: Receipt;
-}
-
-/** Where something is started. */
-interface Target {
-  readonly db: Handle;
-  readonly keys: QueueKeys;
 }
 
 /** The last round in which an id was used. It has ended once the job's count reaches `endsAt`, so it can be stored ahead of that commit. */
@@ -59,14 +29,16 @@ interface OverflowRow {
 
 /** Keeps a job's row small. Each further id has an `OverflowRow`, which must not expire, because its id would get an old key again. */
 const idsMax = 200;
-/** A job can poll for ever. Beyond this many rows, all ids get a round that none has had, so that the rows can be deleted. */
-const overflowMax = 100_000;
-const doubtsMax = 100;
-/** For the rows that joined databases add afterwards. */
-const spareKeys = 32;
+/** A job can poll for ever, so its user must learn that the rows add up. */
+const manyRows = 100_000;
 const rowsPerTransaction = 500;
-/** For the receipts of jobs that are cancelled or given up, and the proofs of crashed attempts. */
-const keep = { expireInMs: yearMs };
+/** A receipt can have 500 uses. */
+const doubtsPerTransaction = 100;
+
+const manyRowsText = `has used over ${manyRows} ids, and keeps a row for each until it ends. Poll with a schedule instead.`;
+const unknownStartText =
+  'has thrown RetryLater after a start with an unknown outcome, whose transaction was too full for a node of 0.5.0 to record it. ' +
+  'That start can get other idempotency keys after a restore. Upgrade all nodes.';
 
 /** A worker of 0.5.0 raises only `round`, which ends the rounds of all ids. */
 function countsOf(stored: Rounds, name: RoundName): IdRounds {
@@ -89,17 +61,14 @@ function roundsAfter(stored: Rounds, uses: readonly Use[], doubts: readonly Use[
     const others = ended.filter(([, id]) => !ids.has(id));
     const rows =
       (before.overflow ?? 0) + new Set(others.filter(([, , round]) => round === before.least).map(([, id]) => id)).size;
-    const counts: IdRounds =
-      rows > overflowMax
-        ? { latest, least: latest, ids: {} }
-        : {
-            ...before,
-            latest,
-            ids: Object.fromEntries(ids),
-            ...(rows > 0 && { overflow: rows }),
-            ...(hasDoubts && { hasDoubts }),
-          };
-    if (rows <= overflowMax) overflow = overflow.concat(others);
+    const counts: IdRounds = {
+      ...before,
+      latest,
+      ids: Object.fromEntries(ids),
+      ...(rows > 0 && { overflow: rows }),
+      ...(hasDoubts && { hasDoubts }),
+    };
+    overflow = overflow.concat(others);
     after = { ...after, [name]: latest, idRounds: { ...stored.idRounds, ...after.idRounds, [name]: counts } };
   }
   return { after, overflow };
@@ -107,20 +76,26 @@ function roundsAfter(stored: Rounds, uses: readonly Use[], doubts: readonly Use[
 
 const usesIn = (receipts: readonly ReceiptRow[]): Use[] => receipts.flatMap(({ value }) => value.uses);
 
+async function hasCommitted(tx: Transaction, { proof }: Receipt, target: Handle): Promise<boolean> {
+  assert(proof !== undefined, 'a receipt is in doubt without a proof');
+  return (await beside(tx, (options) => target.get(new QueueKeys(proof).proof(proof.serial), options))) === true;
+}
+
 /** The rounds of one attempt at a job or step. */
 export class AttemptRounds {
   readonly #host: RoundsHost;
   readonly #owner: RoundOwner;
   readonly #stored: Rounds;
-  /** By the attempt of a transaction. */
-  readonly #uses = new WeakMap<object, Use[]>();
+  readonly #isUnsettled: () => boolean;
   /** So that a repeated `end` continues where a deadline has stopped it. */
   readonly #storedOverflow = new Set<string>();
   #doubts: readonly ReceiptRow[] | undefined;
   #mayHaveReceipts = false;
   #isFinished = false;
 
-  constructor(host: RoundsHost, owner: RoundOwner, stored: Rounds) {
+  /** `isUnsettled`: the handler is running, and has recorded no outcome. */
+  constructor(host: RoundsHost, owner: RoundOwner, stored: Rounds, isUnsettled: () => boolean) {
+    this.#isUnsettled = isUnsettled;
     this.#host = host;
     this.#owner = owner;
     this.#stored = stored;
@@ -132,24 +107,16 @@ export class AttemptRounds {
     let round = await this.#storedRoundOf(tx, name, id);
     const { hasDoubts, latest } = countsOf(this.#stored, name);
     if (hasDoubts !== true) return round;
-    this.#doubts ??= (await this.#list()).filter(({ value }) => value.isInDoubt);
+    this.#doubts ??= (await this.#list()).filter(({ value }) => this.#isInDoubt(value));
     for (const { value } of this.#doubts) {
       const use = value.uses.find((each) => each[0] === name && each[1] === id && each[2] >= round);
-      if (use !== undefined && (await this.#mayHaveCommitted(tx, value, target))) round = use[2] + 1;
+      if (use !== undefined && (await hasCommitted(tx, value, target))) round = use[2] + 1;
     }
     return this.#isFinished ? latest : round;
   }
 
-  async #mayHaveCommitted(tx: Transaction, { proof }: Receipt, target: Handle): Promise<boolean> {
-    assert(proof !== undefined, 'a receipt is in doubt without a proof');
-    try {
-      if (await beside(tx, (options) => target.get(new QueueKeys(proof).proof(proof.serial), options))) return true;
-      if (this.#host.router.environment.clock.wallMs() - timeOf(proof.serial) < keep.expireInMs / 2) return false;
-    } catch (error) {
-      if (!(error instanceof DtpError && error.code === 'not-allowed')) throw error;
-    }
-    this.#warnOfUnknownStart();
-    return true;
+  #isInDoubt({ uses, inDoubtFrom }: Receipt): boolean {
+    return inDoubtFrom !== undefined && uses.every(([name]) => (this.#stored[name] ?? 0) >= inDoubtFrom[name]);
   }
 
   async #storedRoundOf(tx: Transaction, name: RoundName, id: string): Promise<number> {
@@ -168,87 +135,55 @@ export class AttemptRounds {
   noteUse(tx: Transaction, use: Use, target: Target): void {
     // A timer that the handler has set keeps its context.
     if (this.#isFinished) return;
-    const attempt = tx.attempt();
-    const uses = this.#uses.get(attempt) ?? [];
-    uses.push(use);
-    if (this.#uses.has(attempt)) return;
-    this.#uses.set(attempt, uses);
-    attempt.beforeCommit('write', async (within) => {
-      this.#uses.delete(attempt);
-      const { keys, router, hasEnded } = this.#host;
-      const serial = nextSerial(router);
-      const key = keys.receipts(this.#owner.serial, serial);
-      const hasRoom = within.keyCount < limits.transactionKeysMax - spareKeys;
-      // Another connection may have another database, or lack the worker's rights.
-      if (hasRoom && routerOf(target.db) === router) return within.set(key, { uses }, keep);
-      const proof = { feature: target.keys.feature, name: target.keys.name, serial };
-      if (!hasEnded)
-        await this.#storeAhead(within, key, { uses, isUnconfirmed: true, ...(hasRoom && { proof }) }, target);
-    });
-  }
-
-  async #storeAhead(tx: Transaction, key: Key, receipt: Receipt, target: Target): Promise<void> {
-    const { db } = this.#host;
-    const proofKey = receipt.proof && target.keys.proof(receipt.proof.serial);
-    const confirm = async (): Promise<void> => {
-      const isInDoubt = await db.transaction(async (own) => {
-        const stored = await own.get<Receipt | undefined>(key);
-        if (stored !== undefined && !stored.isInDoubt) own.set(key, { uses: receipt.uses }, keep);
-        return stored?.isInDoubt;
-      });
-      if (proofKey !== undefined && !isInDoubt) await target.db.delete(proofKey);
-    };
-    if (proofKey !== undefined) tx.set(proofKey, true, keep);
-    tx.attempt().afterOutcome(async ({ kind }) => {
-      if (kind === 'unknown') return;
-      // After a failure the receipt stays unconfirmed, which is safe.
-      await (kind === 'committed' ? confirm() : db.delete(key)).catch(() => {});
-    });
-    await beside(tx, () => db.set(key, receipt, keep));
+    const { router, keys } = this.#host;
+    if (!router.closed) return addToReceipt(tx, this.#host, this.#owner.serial, use, target);
+    if (!this.#isUnsettled()) return;
+    throw new DtpError(
+      'closed',
+      `The database of ${keys.feature} ${keys.name} was closed during a job or step, which therefore cannot start anything with ` +
+        'an id. Its next attempt can. Await worker.stop before you close the database.',
+    );
   }
 
   /** The fields to store in the transaction that records a `RetryLater`. */
   async end(tx: Transaction): Promise<Rounds> {
-    const all = await this.#list();
-    const fresh = all.filter(({ value }) => !value.isInDoubt);
-    if (fresh.length === 0) return {};
-    const doubts = fresh.filter(({ value }) => value.proof).slice(0, doubtsMax - (all.length - fresh.length));
-    const receipts = fresh.filter((each) => !doubts.includes(each));
+    const listed = (await this.#list()).filter(({ value }) => !this.#isInDoubt(value));
+    if (listed.length === 0) return {};
+    const fresh = await this.#markDoubts(tx, listed);
+    const doubts = fresh.filter(({ value }) => value.inDoubtFrom !== undefined);
+    const receipts = fresh.filter(({ value }) => value.inDoubtFrom === undefined);
     const { after, overflow } = roundsAfter(this.#stored, usesIn(receipts), usesIn(doubts));
     await this.#storeOverflow(tx, overflow);
-    if (doubts.length > 0) await this.#keepInDoubt(tx, doubts);
     tx.attempt().afterOutcome(async ({ kind }) => {
       if (kind !== 'committed') return;
-      if (receipts.some(({ value }) => value.isUnconfirmed)) this.#warnOfUnknownStart();
-      for (const name of allRounds) this.#forgetBelow(name, after.idRounds?.[name]?.least ?? 0);
+      if (receipts.some(({ value }) => value.isUnconfirmed)) this.#warn(unknownStartText);
+      if (allRounds.some((name) => (after.idRounds?.[name]?.overflow ?? 0) > manyRows)) this.#warn(manyRowsText);
       await this.#delete(receipts).catch(() => {});
     });
     return after;
   }
 
-  async #keepInDoubt(tx: Transaction, doubts: readonly ReceiptRow[]): Promise<void> {
-    const current = await tx.getMany<Receipt | undefined>(doubts.map(({ key }) => key));
-    if (!current.every((each) => each?.isUnconfirmed)) {
-      const error = new DtpError('conflict', 'A start got its outcome while RetryLater was recorded.');
-      tx.attempt().retry(error);
-      throw error;
+  /** Resolves to the receipts as they are afterwards, because a start may get its outcome meanwhile. */
+  async #markDoubts(tx: Transaction, listed: readonly ReceiptRow[]): Promise<ReceiptRow[]> {
+    const { db, keys } = this.#host;
+    const { round = 0, messageRound = 0 } = this.#stored;
+    const inDoubtFrom = { round: round + 1, messageRound: messageRound + 1 };
+    const needsMark = (value: Receipt): boolean => value.proof !== undefined && value.inDoubtFrom === undefined;
+    const due = listed.filter(({ value }) => needsMark(value));
+    const result = listed.filter(({ value }) => !needsMark(value));
+    for (const some of inSlices(due, doubtsPerTransaction)) {
+      const mark = async (own: Transaction): Promise<ReceiptRow[]> => {
+        await listOwner(own, keys, this.#owner);
+        const current = await own.getMany<Receipt | undefined>(some.map(({ key }) => key));
+        return some.flatMap(({ key }, i) => {
+          let value = current[i];
+          if (value !== undefined && needsMark(value)) own.set(key, (value = { ...value, inDoubtFrom }));
+          return value === undefined ? [] : [{ key, value }];
+        });
+      };
+      result.push(...(await beside(tx, (options) => db.transaction(mark, options))));
     }
-    for (const { key, value } of doubts) tx.set(key, { ...value, isInDoubt: true } satisfies Receipt);
-    await listOwner(tx, this.#host.keys, this.#owner);
-  }
-
-  /** If the deletion fails, the next one or the end of the job makes up for it. */
-  #forgetBelow(name: RoundName, least: number): void {
-    if (least <= countsOf(this.#stored, name).least) return;
-    const [{ db, keys }, { serial }] = [this.#host, this.#owner];
-    warnOnce(
-      this.#host,
-      `A job or step of ${keys.feature} ${keys.name} has used over ${overflowMax} ids, so RetryLater has changed the idempotency keys ` +
-        'of all ids. A restore of an earlier backup can give its later starts other keys. Take a backup, and poll with a schedule.',
-    );
-    db.deleteAll({ prefix: keys.overflowRounds(serial, name), end: keys.overflowRounds(serial, name, least) }).catch(
-      () => {},
-    );
+    return result;
   }
 
   async #storeOverflow(tx: Transaction, uses: readonly Use[]): Promise<void> {
@@ -292,12 +227,8 @@ export class AttemptRounds {
       });
   }
 
-  #warnOfUnknownStart(): void {
+  #warn(text: string): void {
     const { feature, name } = this.#host.keys;
-    warnOnce(
-      this.#host,
-      `A job or step of ${feature} ${name} has thrown RetryLater after a start with an unknown outcome. What it starts from now ` +
-        'on can get other idempotency keys after a restore. Start that in done, or in a transaction step.',
-    );
+    warnOnce(this.#host, `A job or step of ${feature} ${name} ${text}`);
   }
 }

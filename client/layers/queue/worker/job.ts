@@ -203,6 +203,7 @@ export class JobRun<Message> {
       this.consumer,
       { serial: envelope.serial, id: idOf(envelope) },
       envelope,
+      () => !this.#isOver && this.#state !== 'completed',
     ));
   }
 
