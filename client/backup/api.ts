@@ -7,7 +7,7 @@ import type { Router } from '../connection/routing.ts';
 import { loadEngine } from '../embedded/engine.ts';
 import { KeyError } from '../formats/encryption/keyring.ts';
 import { invalid, timeoutMsOf } from '../options.ts';
-import { embeddedNodeId } from '../wire/embedded.ts';
+import { awaitedRestoreFile, embeddedNodeId, type DirectoryEngine } from '../wire/embedded.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { checkAll, checks, locationOf } from './api-options.ts';
@@ -23,9 +23,10 @@ import type {
   RestoreResult,
 } from './api-types.ts';
 import { RawCluster } from './cluster.ts';
-import { temporaryDirectory } from './disk-folder.ts';
-import { BackupFault, TargetBusy, TargetFault } from './fault.ts';
+import { DiskFolder, temporaryDirectory } from './disk-folder.ts';
+import { BackupFault, TargetBusy, TargetFault, unlessDamaged } from './fault.ts';
 import { infoOf, inspectAll } from './inspect.ts';
+import { closeForOpen } from './restore/at-open.ts';
 import { restoreFrom } from './restore/cluster.ts';
 import { backUp, checkKey, type Job } from './run.ts';
 import { checkSchedule, isTransient, keepSeries } from './schedule.ts';
@@ -54,7 +55,6 @@ interface Reporter extends Pick<ContinuousOptions, 'onBackup' | 'onError' | 'onA
 
 /** How long the start of a schedule waits for the check of its settings, and for a stream's first backup. */
 const checkMs = 5_000;
-const keyCheckMs = 5_000;
 const running = new Set<Call<unknown>>();
 const ignore = (): void => {};
 const closed = (): DtpError => new DtpError('closed', 'The database was closed.');
@@ -183,26 +183,36 @@ export function checkStartUp(options: OpenBackupOptions): void {
   if ((options.continuous as unknown) === false) throw invalid('backup.continuous', 'true', false);
 }
 
-/**
- * A new directory is bound to its key, so a wrong one is refused before that. Until the directory exists, nothing keeps
- * other processes from creating it, so the check does not wait for a slow store.
- */
-export async function checkKeyOfNewDirectory(
+/** Marks a new directory as awaiting a restore. Its database is bound to its key, so that must first fit the series. */
+export async function prepareNewDirectory(
   location: string,
   options: OpenBackupOptions,
-  encryption: EncryptionSettings,
+  encryption: EncryptionSettings | undefined,
 ): Promise<void> {
-  if (options.encryption !== undefined || existsSync(join(location, embeddedNodeId))) return;
-  const { target, s3, timeoutMs } = options;
-  const signal = AbortSignal.any([AbortSignal.timeout(keyCheckMs), ...(options.signal ? [options.signal] : [])]);
-  const refusal = await start(null, target, { s3, timeoutMs, signal }, async (found) => {
-    const series = new Target(found.path, found.remote, { ...found.options, encryption: () => encryption }).folder();
-    return Catalog.of(series)
-      .then((catalog) => catalog.head())
-      .catch((error: unknown) => error);
-  }).result.catch(ignore);
-  // The restore reports all other failures.
-  if (refusal instanceof KeyError && !refusal.isTemporary) throw publicError(refusal);
+  if (existsSync(join(location, embeddedNodeId)) && !existsSync(join(location, awaitedRestoreFile))) return;
+  await start(null, options.target, options, async (found) => {
+    const key = encryptionOption(options.encryption) ?? encryption ?? found.options.encryption();
+    const target = new Target(found.path, found.remote, { ...found.options, encryption: () => key });
+    const lines = (['drill', 'pauseWork'] as const).filter((name) => options[name] === true);
+    const isUnbound = loadEngine<DirectoryEngine>('directory').awaitRestore(location, lines);
+    // The restore reports damage, or finds a way around it.
+    if (isUnbound && encryption !== undefined)
+      await unlessDamaged(Catalog.of(target.folder()).then((catalog) => catalog.head()));
+  }).result;
+}
+
+/** Closes the database of a directory that awaits a restore, whichever process has created it. */
+export async function obeyAwaitedRestore(router: Router, location: string): Promise<void> {
+  const folder = new DiskFolder(location);
+  try {
+    const lines = (await folder.read(awaitedRestoreFile))?.toString().split('\n');
+    if (lines === undefined) return;
+    const cluster = new RawCluster(router, { signal: new AbortController().signal, timeoutMs: limits.deadlineMsMax });
+    const purpose = { isDrill: lines.includes('drill'), pausesWork: lines.includes('pauseWork') };
+    if (!(await closeForOpen(cluster, purpose))) await folder.remove(awaitedRestoreFile);
+  } catch (error) {
+    throw publicError(error);
+  }
 }
 
 /** Resolves when the application may use the database. `close` ends the stream. */

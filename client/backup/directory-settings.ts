@@ -1,4 +1,5 @@
-/** Carries the settings that an embedded database keeps in its directory through a backup. */
+/** Carries the settings and notes that an embedded database keeps in its directory through a backup. */
+import { clockNotesFile, parseNotes, type ClockNote } from '../formats/clock-notes.ts';
 import { embeddedNodeId } from '../wire/embedded.ts';
 import { DiskFolder } from './disk-folder.ts';
 
@@ -31,4 +32,15 @@ export async function restoreSettings(
     await new DiskFolder(directory).folder(embeddedNodeId).write(`${name}.json`, Buffer.from(text));
     onNote?.(`The ${name} settings were restored, and apply when the database is next opened.`);
   }
+}
+
+/** Also asks the node to keep such notes from now on. */
+export async function readClockNotes(directory: string | undefined): Promise<ClockNote[]> {
+  if (directory === undefined) return [];
+  const folder = new DiskFolder(directory).folder(embeddedNodeId);
+  const bytes = await folder.read(clockNotesFile);
+  // A backup must go on when the disk is full.
+  if (bytes === null && (await folder.names()).length > 0)
+    await folder.write(clockNotesFile, Buffer.from('[]\n')).catch(() => {});
+  return parseNotes(bytes?.toString() ?? '[]');
 }

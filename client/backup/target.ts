@@ -8,6 +8,7 @@ import { fetchMasterKeys, type EncryptionSettings } from '../config/key-source.t
 import type { MasterKeys } from '../formats/encryption/keyring.ts';
 import { realEnvironment } from '../wire/real-environment.ts';
 import type { S3Options } from './api-types.ts';
+import { readClockNotes } from './directory-settings.ts';
 import { DiskFolder, fileFault } from './disk-folder.ts';
 import { EncryptedFolder } from './encrypted-folder.ts';
 import { TargetBusy } from './fault.ts';
@@ -20,7 +21,7 @@ import { lockWriter, type LocalOptions } from './s3/local-writers.ts';
 import { S3Folder } from './s3/s3-folder.ts';
 import { keepHeartbeat } from './stream/runs.ts';
 import { sleep, type Timing } from './timing.ts';
-import { machineUptime, type Uptime } from './uptime.ts';
+import { machineUptime, type Uptime } from '../wire/uptime.ts';
 
 export interface TargetOptions extends LocalOptions {
   readonly s3: S3Options;
@@ -35,6 +36,7 @@ export interface TargetOptions extends LocalOptions {
   /** A simulation replaces these. */
   readonly timing?: Timing;
   readonly uptime?: () => Uptime;
+  readonly clockNotes?: typeof readClockNotes;
   readonly disk?: Folder;
   readonly lockWriter?: LeaseOptions['lockWriter'];
 }
@@ -83,7 +85,10 @@ export class Target {
     setMaxListeners(0, signal);
     const scratch = (): Folder => new DiskFolder(makeScratch(), false);
     this.timing = options.timing ?? realEnvironment();
-    this.options = options.timing === undefined ? { ...options, timing: this.timing, uptime: machineUptime } : options;
+    this.options =
+      options.timing === undefined
+        ? { ...options, timing: this.timing, uptime: machineUptime, clockNotes: readClockNotes }
+        : options;
     this.remote = remote;
     this.signal = signal;
     this.stored = remote

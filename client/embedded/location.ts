@@ -1,8 +1,10 @@
 /** Parses the first argument of `open`. A mistyped address must not become a new, empty directory. */
+import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { invalid } from '../options.ts';
+import { awaitedRestoreFile } from '../wire/embedded.ts';
 import { DtpError } from '../wire/errors.ts';
 
 export const memoryLocation = ':memory:';
@@ -30,6 +32,8 @@ export function parseLocation(given: unknown): Location {
   if (fault !== null) throw refusal(fault);
   return path.resolve(text.replace(/^~(?=$|[/\\])/, () => homedir()));
 }
+
+export const awaitsRestore = (directory: string): boolean => existsSync(path.join(directory, awaitedRestoreFile));
 
 function faultOfPath(text: string): string | null {
   if (text !== text.trim()) return 'the path begins or ends with white space';

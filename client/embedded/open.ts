@@ -21,7 +21,7 @@ import { DtpError } from '../wire/errors.ts';
 import { skippingClock } from '../wire/real-clock.ts';
 import { auditSettingsOf, type AuditOption } from './audit-option.ts';
 import { loadEngine } from './engine.ts';
-import { memoryLocation, parseLocation } from './location.ts';
+import { awaitsRestore, memoryLocation, parseLocation } from './location.ts';
 import { addressSpaceOf, historyOf, type HistoryOption } from './size-options.ts';
 
 export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
@@ -93,8 +93,6 @@ export async function open(location: string | URL | readonly string[], options: 
       if (checked.readOnly) throw invalid('readOnly', 'false with backup', readOnly);
       (await backupApi()).checkStartUp(backup);
     }
-    if (typeof parsed === 'string' && parsed !== memoryLocation && backup !== undefined && checked.encryption)
-      await (await backupApi()).checkKeyOfNewDirectory(parsed, backup, checked.encryption);
     if (typeof parsed === 'string') return await openEmbedded({ ...checked, location: parsed }, others, { backup });
     const complete = await withNodes({ ...others, nodes: parsed });
     const settings = { ...settingsOf(complete), readOnly: checked.readOnly, encryption: checked.encryption };
@@ -117,6 +115,8 @@ async function openEmbedded(
   const settings = { ...settingsOf(complete), readOnly: where.readOnly === true };
   const environment = environmentOf(complete);
   const engine = copy ?? loadEngine<Engine>(isMemory ? 'memory' : 'directory');
+  if (!isMemory && backup !== undefined && where.create)
+    await (await backupApi()).prepareNewDirectory(where.location, backup, where.encryption);
   const embedded = await engine.attach({
     ...where,
     isProtected: backup !== undefined,
@@ -135,7 +135,7 @@ async function openEmbedded(
           encryption: where.encryption,
         },
         dialingThrough(embedded, environment),
-      ),
+      ).then(obeyingAwaitedRestore),
     );
   } catch (error) {
     await embedded.detach();
@@ -143,6 +143,18 @@ async function openEmbedded(
     if (!(error instanceof DtpError) || error.code !== 'login-failed' || !hasLogin) throw error;
     const advice = 'If the login is meant for a cluster, open this database without it: unset DTP_TOKEN and DTP_USER.';
     throw new DtpError(error.code, error.message, { ...error.details, advice }, { cause: error });
+  }
+}
+
+async function obeyingAwaitedRestore(router: Router): Promise<Router> {
+  const { dataDirectory } = router.settings;
+  if (dataDirectory === undefined || !awaitsRestore(dataDirectory)) return router;
+  try {
+    await (await backupApi()).obeyAwaitedRestore(router, dataDirectory);
+    return router;
+  } catch (error) {
+    await router.close();
+    throw error;
   }
 }
 

@@ -69,3 +69,14 @@ export interface Engine {
   /** Resolves when the node is running, here or in another process. Rejects with a DtpError. */
   attach(options: AttachOptions): Promise<Attachment>;
 }
+
+/**
+ * A file that `open` puts into a new directory before it asks the backup's store. It stands for the closed database until that exists,
+ * and stays until the database has rows or is open. Its lines name the options `drill` and `pauseWork`, if they were set.
+ */
+export const awaitedRestoreFile = '.dtp-awaits-restore';
+
+export interface DirectoryEngine extends Engine {
+  /** Writes `awaitedRestoreFile` unless there is a database. Returns whether the directory awaits a restore and has no key yet. */
+  awaitRestore(location: string, lines: readonly string[]): boolean;
+}

@@ -8,6 +8,7 @@ import type { Connection } from '../../client/wire/environment.ts';
 import type { DtpError } from '../../client/wire/errors.ts';
 import { startTimer } from '../../client/wire/real-clock.ts';
 import type { ClusterConfig } from '../config.ts';
+import { isEncryptedDirectory } from '../encryption/directory-encryption.ts';
 import { labelOf } from '../membership/store-label.ts';
 import type { DirectoryLock } from '../runtime/directory-lock.ts';
 import { runtimeFault } from '../runtime/file-lock.ts';
@@ -17,12 +18,22 @@ import type { Log, Put } from '../runtime/runtime.ts';
 import { clearStage, isInterrupted } from '../runtime/staging.ts';
 import { addressSpaceLeft } from '../runtime/lmdb/table-file.ts';
 import { warnOfBuildOutput } from './build-output.ts';
+import { watchClock } from './clock-watch.ts';
 import { DirectoryKeys } from './directory-keys.ts';
 import { clusterMemberFailure, failure, replacedFailure } from './failures.ts';
 import type { EmbeddedDisk } from './guarded-disk.ts';
 import { HostedNode } from './hosted-node.ts';
 import { InlineWrites } from './inline-writes.ts';
-import { checkHasTable, nodeDirectoryOf, noteStarted, prepareDirectory, readIdentity, segmentBytes } from './layout.ts';
+import {
+  awaitsRestore,
+  checkHasTable,
+  noteAwaitedRestore,
+  nodeDirectoryOf,
+  noteStarted,
+  prepareDirectory,
+  readIdentity,
+  segmentBytes,
+} from './layout.ts';
 import { lockForApplication } from './precedence.ts';
 import { startReadOnly } from './read-only.ts';
 import { makeRoomToStart, watchRoom } from './reserve.ts';
@@ -70,6 +81,12 @@ export async function attach(options: AttachOptions): Promise<Attachment> {
     await attachment.detach();
     throw error;
   }
+}
+
+export function awaitRestore(location: string, lines: readonly string[]): boolean {
+  checkRuntime(location);
+  noteAwaitedRestore(location, lines);
+  return awaitsRestore(location) && !isEncryptedDirectory(nodeDirectoryOf(location));
 }
 
 function checkRuntime(location: string): void {
@@ -194,11 +211,13 @@ class DirectoryStorage implements Storage {
   /** Serves other processes until the node stops, then releases the directory. Never rejects. */
   async #serve(node: HostedNode, lock: DirectoryLock, log: Log): Promise<void> {
     const warn = (message: string) => (error: Error) => log.warn({ error: error.message }, message);
+    const stopWatching = watchClock(this.#directory, node, log);
     const handlers = { onConnection: node.accept.bind(node), onHandover: () => node.stop() };
     const stopListening = await listenInDirectory(this.#directory, handlers).catch(
       warn('the socket cannot be created, so no other process can open this database'),
     );
     this.isReplaced ||= (await node.stopping)?.details['reason'] === 'replaced';
+    stopWatching();
     await stopListening?.().catch(warn('the socket cannot be closed'));
     this.#noteHalt(await node.closed);
     await lock.release().catch(warn('the lock cannot be released'));

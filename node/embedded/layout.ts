@@ -8,7 +8,7 @@ import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { networkFileSystem } from '../../client/config/network-file-system.ts';
 import { hasData } from '../../client/config/view-note.ts';
-import { embeddedNodeId } from '../../client/wire/embedded.ts';
+import { awaitedRestoreFile, embeddedNodeId } from '../../client/wire/embedded.ts';
 import { hasTableIn } from '../runtime/in-place.ts';
 import { checkRights, nearest } from '../runtime/rights.ts';
 import type { Log } from '../runtime/runtime.ts';
@@ -59,6 +59,29 @@ export function prepareDirectory(location: string, mayCreate: boolean, { readOnl
     if (!mayCreate) throw failure(location, 'not-found', 'there is no database here', 'Check the path.');
     create(location);
     return readIdentity(directory) ?? notEmpty(location);
+  } catch (error) {
+    throw explain(location, error);
+  }
+}
+
+export const awaitsRestore = (location: string): boolean => fs.existsSync(join(location, awaitedRestoreFile));
+
+/** Does nothing if there is a database. Throws a DtpError. */
+export function noteAwaitedRestore(location: string, lines: readonly string[]): void {
+  try {
+    checkLocation(location);
+    if (fs.existsSync(nodeDirectoryOf(location))) return;
+    checkNoOtherNode(location);
+    checkFreeSpace(location);
+    const existing = nearest(location);
+    fs.accessSync(existing, fs.constants.W_OK);
+    fs.mkdirSync(location, { recursive: true });
+    // Appending keeps what an earlier or concurrent start has asked for.
+    fs.writeFileSync(join(location, awaitedRestoreFile), lines.map((line) => `${line}\n`).join(''), {
+      flag: 'a',
+      flush: true,
+    });
+    for (const changed of [...pathUpTo(existing, location), existing]) syncDirectory(changed);
   } catch (error) {
     throw explain(location, error);
   }

@@ -6,7 +6,14 @@ import { embeddedNodeId, embeddedUrl } from '../../client/wire/embedded.ts';
 import type { DtpError } from '../../client/wire/errors.ts';
 import type { ClusterConfig } from '../config.ts';
 import { readSettings } from '../embedded/stored-settings.ts';
-import { checkHasTable, nodeDirectoryOf, noteStarted, prepareDirectory, readIdentity } from '../embedded/layout.ts';
+import {
+  awaitsRestore,
+  checkHasTable,
+  nodeDirectoryOf,
+  noteStarted,
+  prepareDirectory,
+  readIdentity,
+} from '../embedded/layout.ts';
 import { configFor, type Identity } from '../embedded/settings.ts';
 import { listenInDirectory } from '../embedded/socket.ts';
 import type { Guard } from '../runtime/port/guarded-port.ts';
@@ -28,6 +35,11 @@ const guardedFile = 'guarded';
 /** Null if this is an ordinary node. Ends the process if the directory cannot be used. */
 export function embeddedIdentity(dataDirectory: string, id: string, args: EmbeddedArguments): Identity | null {
   const location = path.resolve(dataDirectory);
+  if (args.embedded && args.restore === undefined && awaitsRestore(location) && !existsSync(nodeDirectoryOf(location)))
+    end(
+      'directory',
+      `${location} awaits a restore. Open it with the option backup, or run dtp restore-cluster --data.`,
+    );
   const find = (): Identity | null => {
     if (args.embedded) return prepareDirectory(location, args.restore === undefined && !args.isDryRun);
     return id === embeddedNodeId ? readIdentity(nodeDirectoryOf(location)) : null;

@@ -50,12 +50,30 @@ const beginningMs = 10_000;
 /** Resolves to the records of a database that already had data and is not a drill, and otherwise to undefined. */
 export async function restoreAtOpen(job: Job, cluster: RawCluster, opening: Opening): Promise<Records | undefined> {
   const state = await stateOf(job, cluster);
-  if (state.stage === 'empty') await closeIfNew(cluster, state);
+  if (state.stage === 'empty') await closeIfNew(cluster, state.records);
   if (opening.pausesWork && (state.stage === 'empty' || state.stage === 'partial')) await requestPause(cluster);
   if (opening.isDrill) await drill(job, cluster);
   else if (state.stage === 'in-use') return state.records;
   else await fill(job, cluster, opening);
   return undefined;
+}
+
+/** Records in a new database what an `open` asked for before it existed. Resolves to whether it still awaits its first row. */
+export async function closeForOpen(
+  cluster: RawCluster,
+  { isDrill, pausesWork }: Pick<Opening, 'isDrill' | 'pausesWork'>,
+): Promise<boolean> {
+  try {
+    await closeIfNew(cluster, await readRecords(cluster, ''));
+    if ((await loadStateOf(cluster)).phase !== 'closing') return false;
+  } catch (error) {
+    // A database with logins is not new.
+    if (hasCode(error, 'not-allowed')) return false;
+    throw error;
+  }
+  if (pausesWork) await requestPause(cluster);
+  if (isDrill && (await readPlan(cluster)) === undefined) await planIfClosing(cluster, { isDrill, isOfOpen: true });
+  return true;
 }
 
 /** A database whose owner has deleted all keys is in use. */
@@ -86,7 +104,7 @@ async function stateOf(job: Job, cluster: RawCluster): Promise<State> {
  * The store may take long to say whether there is something to restore, so a new database is closed before that. One
  * with a mark is left alone: another process may just have found that it is to stay empty.
  */
-async function closeIfNew(cluster: RawCluster, { records }: State): Promise<void> {
+async function closeIfNew(cluster: RawCluster, records: Records): Promise<void> {
   if (records.reports.size > 0) return;
   try {
     const known = await markOf(cluster);

@@ -1,9 +1,11 @@
 /** Begins a run: with a link to what the database has in common with the series, or else with a backup. */
+import { notesSince } from '../../formats/clock-notes.ts';
+import { wallMsOf } from '../../wire/instants.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
 import { addToSeries, type Job, type RunOptions, type Taken } from '../run.ts';
 import { randomHex } from '../timing.ts';
-import { settingAt } from '../uptime.ts';
+import { settingAt } from '../../wire/uptime.ts';
 import { hasHistory, readChanges } from './feed.ts';
 import { stopOlderReleases } from './files.ts';
 import { cutOf } from './locate.ts';
@@ -54,6 +56,8 @@ export async function beginRun(job: Job, cluster: RawCluster, standing: Standing
   const position = await positionIn(standing);
   const wasBlank = await isBlank(catalog);
   let fork = await forkOf(cluster, standing, position);
+  const notes = (await target.options.clockNotes?.(target.options.dataDirectory)) ?? [];
+  const clockNotes = position && fork ? notesSince(notes, wallMsOf(fork.from)) : [];
   const isInHistory = fork !== null && (await hasHistory(cluster, line, fork.fetched));
   const plan = fork !== null && isInHistory ? await planFor(catalog, fork.link) : null;
   if (plan === null) {
@@ -76,6 +80,7 @@ export async function beginRun(job: Job, cluster: RawCluster, standing: Standing
       from,
       timeMs,
       clock,
+      ...(clockNotes.length > 0 && { clockNotes }),
       parent: fork?.link ?? null,
       restored: fork === null && position === undefined ? await unchangedRestore(cluster, standing, from) : undefined,
       isRecorded,

@@ -3,14 +3,16 @@
  *
  * The series has a version and a time for the end of each file. A step shows in four ways: the time goes back, it falls
  * behind the versions or the machine's uptime, or it stops being ahead of the store's (docs/how-backups-work.md).
+ * Between two runs, the notes of an embedded database can show it too.
  */
+import { isLeading, notesSince, type ClockNote } from '../../formats/clock-notes.ts';
 import { ticksPerMs, wallMsOf } from '../../wire/instants.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { clockToleranceMs, leadingRate } from '../../wire/version-lead.ts';
 import { BackupFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import { streamLease } from '../s3/lease.ts';
-import type { Uptime } from '../uptime.ts';
+import type { Uptime } from '../../wire/uptime.ts';
 import { endOf, type Branch, type Catalog, type Point } from './catalog.ts';
 import { nameOf } from './files.ts';
 import { readHeartbeat } from './runs.ts';
@@ -108,9 +110,14 @@ export class Readings {
 export async function setBackMsBetween(catalog: Catalog, earlier: Branch | null, later: Branch): Promise<number> {
   const after = later.start?.clock;
   if (earlier === null || earlier === later || after === undefined) return 0;
-  const { clock: before } = await catalog.tail(earlier);
-  return before?.boot === after.boot ? before.offsetMs - after.offsetMs : 0;
+  const { clock: before, end } = await catalog.tail(earlier);
+  const last = [...notesAfter(end, later), after].findLast(({ boot }) => boot === before?.boot);
+  return before === undefined || last === undefined ? 0 : before.offsetMs - last.offsetMs;
 }
+
+/** What the database saw of the clock between the point and the start of the run. */
+const notesAfter = ({ instant }: Point, { start }: Branch): ClockNote[] =>
+  notesSince(start?.clockNotes ?? [], wallMsOf(instant));
 
 /** NaN if the store's time is unknown. */
 const skewOf = async (reading: Reading): Promise<number> => timeOf(reading) - ((await reading.storedMs()) ?? NaN);
@@ -127,7 +134,8 @@ export async function stepBetween(
   const elapsedMs = (later.instant - earlier.instant) / ticksPerMs / leadingRate;
   const hasGainedLead =
     earlier.branch.line === later.branch.line && gainsLead(earlier, later) && elapsedMs <= elapsedMsMax;
-  const fromMs = Math.min(timeOf(later) - (hasGainedLead ? elapsedMs : 0), timeOf(earlier) - setBackMs);
+  const notedMs = earlier.branch === later.branch ? [] : notesAfter(earlier, later.branch).map(({ wallMs }) => wallMs);
+  const fromMs = Math.min(timeOf(later) - (hasGainedLead ? elapsedMs : 0), timeOf(earlier) - setBackMs, ...notedMs);
   const stepMs = timeOf(earlier) - fromMs;
   const isVisible = stepMs > toleranceMs;
   if (!isVisible && !asksStore) return null;
@@ -157,7 +165,10 @@ export async function precedesUndatedChange(catalog: Catalog, branch: Branch, po
   const setBackMs = await setBackMsBetween(catalog, await catalog.branch(start.parent.branch), branch);
   for await (const segment of files.after(point.instant)) {
     const runningMs = segment.timeMs - startedMsOf(branch);
-    if (Math.max(setBackMs, leadOf(begin), leadOf(endOf(segment))) > toleranceMs) {
+    if (
+      start.clockNotes?.some(isLeading) === true ||
+      Math.max(setBackMs, leadOf(begin), leadOf(endOf(segment))) > toleranceMs
+    ) {
       const startedAt = segment.to - Math.max(0, runningMs) * leadingRate * ticksPerMs;
       const content = await files.read(segment);
       // The restore itself reports a damaged file.

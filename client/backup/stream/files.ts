@@ -9,7 +9,7 @@ import { BackupFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import type { Row } from '../rows.ts';
 import { bytesOf, putRow, readSealed, rowAt, writeSealed } from '../segments.ts';
-import type { ClockSetting } from '../uptime.ts';
+import type { ClockSetting } from '../../wire/uptime.ts';
 
 export const streamName = 'stream';
 const format = 1;

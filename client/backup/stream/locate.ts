@@ -6,7 +6,7 @@ import { BackupFault, damaged } from '../fault.ts';
 import { inParallel } from '../folder.ts';
 import { manifestName } from '../manifest.ts';
 import { timeMsOf } from '../series-names.ts';
-import type { Uptime } from '../uptime.ts';
+import type { Uptime } from '../../wire/uptime.ts';
 import { pointOf, type Branch, type Catalog, type Point, type Tail } from './catalog.ts';
 import { precedesUndatedChange, Readings, setBackMsBetween, stepBetween, type Reading } from './clock-steps.ts';
 import type { Segment } from './files.ts';

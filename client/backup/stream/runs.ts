@@ -1,11 +1,12 @@
 /** The small files that describe a run: how it began, and its last heartbeat (docs/how-backups-work.md). */
+import type { ClockNote } from '../../formats/clock-notes.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { EncryptedFolder } from '../encrypted-folder.ts';
 import { unlessDamaged } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import { contentOf, textOf } from '../manifest.ts';
 import { readSealed, writeSealed } from '../segments.ts';
-import type { ClockSetting } from '../uptime.ts';
+import type { ClockSetting } from '../../wire/uptime.ts';
 import { streamName, type Header } from './files.ts';
 
 /** A state of one database. */
@@ -41,6 +42,8 @@ export interface RunStart {
   readonly timeMs: number;
   /** Of the database's clock when the run began. A slow response can only have raised it. */
   readonly clock?: ClockSetting | undefined;
+  /** What an embedded database has seen of the clock since its last run. */
+  readonly clockNotes?: readonly ClockNote[] | undefined;
   /** The state at `from`. Without it, the run begins with a backup. */
   readonly parent: Link | null;
   /** Without a parent: the state that was restored, if nothing has changed between the restore and the backup. */

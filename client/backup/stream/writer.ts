@@ -11,7 +11,7 @@ import type { Folder } from '../folder.ts';
 import type { Row } from '../rows.ts';
 import { bytesOf } from '../segments.ts';
 import { inTurns } from '../timing.ts';
-import { settingAt, type Uptime } from '../uptime.ts';
+import { settingAt, type Uptime } from '../../wire/uptime.ts';
 import type { Run } from './begin.ts';
 import { endOf } from './catalog.ts';
 import { gainsLead } from './clock-steps.ts';

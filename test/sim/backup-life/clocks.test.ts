@@ -152,6 +152,24 @@ it.each([
     'right refused',
   ],
   ['before a reboot', `${fastRun} reboot boot open write mark write stop`, 'right right', 'right refused'],
+  [
+    'before a start without a backup, and a reboot',
+    `${fastRun} wait:5000 mark wait:70000 boot stop reboot boot open write stop`,
+    'right right',
+    'right refused',
+  ],
+  [
+    'by a reboot, before writes without a backup',
+    `${fastRun} reboot wait:50000 boot mark wait:12000 write mark stop wait:70000 boot open write stop`,
+    'right refused refused',
+    'right refused refused',
+  ],
+  [
+    'that was fast only while no backup ran',
+    'write open mark stop jump:20000 boot write stop jump:-20000 boot write mark stop wait:30000 boot open write mark stop',
+    'right refused right',
+    'right refused right',
+  ],
   ['after the last run', `${fastRun} wait:5000 mark wait:70000 restoreHere`, 'right refused', 'right refused'],
   [
     'wrongly, and then corrected',

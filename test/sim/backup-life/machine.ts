@@ -7,6 +7,7 @@ import { Continuous } from '../../../client/backup/stream/continuous.ts';
 import { Target, type TargetOptions } from '../../../client/backup/target.ts';
 import { Router } from '../../../client/connection/routing.ts';
 import { Database } from '../../../client/database.ts';
+import { withNote, type ClockNote } from '../../../client/formats/clock-notes.ts';
 import { settingsOf } from '../../../client/options.ts';
 import { embeddedUrl } from '../../../client/wire/embedded.ts';
 import { configFor } from '../../../node/embedded/settings.ts';
@@ -42,6 +43,7 @@ export class Machine {
   /** The process that holds each lease of this machine, or null if that has left the entry behind. */
   readonly #leases = new Map<string, unknown>();
   #runtime: ReturnType<Host['boot']>;
+  #clockNotes: ClockNote[] = [];
   #ended: AbortController;
   #running: Promise<unknown> | undefined;
 
@@ -69,6 +71,9 @@ export class Machine {
     const config = configFor({ cluster: 'shop', partitions: 4 }, embeddedUrl, { journalSegmentBytes: 64 * 1_024 });
     const node = new Node(runtime, { ...config, history: { ...config.history, windowMs } }, 'n1');
     await settle(new Promise((ready) => node.start(ready)));
+    const wallMs = runtime.clock.wallMs();
+    const note = { boot: this.bootId, wallMs, offsetMs: wallMs - this.#site.store.nowMs, leadMs: node.clockLeadMs };
+    this.#clockNotes = withNote(this.#clockNotes, note);
     const router = await settle(Router.open(settingsOf({ nodes: [embeddedUrl] }), runtime));
     [this.db, this.raw, this.#ended] = [new Database(router), new RawCluster(router), new AbortController()];
     this.continuous = this.#running = undefined;
@@ -85,7 +90,16 @@ export class Machine {
       return async (isEntryGone) => void (isEntryGone ? this.#leases.delete(id) : this.#leases.set(id, null));
     };
     const uptime = () => ({ boot: this.bootId, ms: store.nowMs, wallMs: runtime.clock.wallMs() });
-    const options = { signal, unencrypted: true, timing: runtime, uptime, lockWriter, encryption: () => undefined };
+    const clockNotes = () => Promise.resolve(this.#clockNotes);
+    const options = {
+      signal,
+      unencrypted: true,
+      timing: runtime,
+      uptime,
+      clockNotes,
+      lockWriter,
+      encryption: () => undefined,
+    };
     return {
       target: new Target('', { bucket: store.bucketFor(name, runtime), prefix }, options),
       connect: (signal, work) => work(this.raw.until(signal), () => {}),

@@ -1,9 +1,13 @@
 /** The option `backup` of `open`, and failed restores, with real embedded databases. */
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import * as fs from 'node:fs';
+import { createServer } from 'node:http';
 import os from 'node:os';
 import path from 'node:path';
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest';
+import { DiskFolder } from '../../../client/backup/disk-folder.ts';
+import { Catalog } from '../../../client/backup/stream/catalog.ts';
 import { open, type Database } from '../../../client/index.ts';
 
 const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
@@ -42,7 +46,7 @@ it('close rejects if the last changes cannot be stored', async () => {
   await expect(db.get('a')).rejects.toMatchObject({ code: 'closed' });
 });
 
-it('a wrong key leaves no directory behind, and two handles then share one drill', async () => {
+it('a wrong key leaves no database behind, and two handles then share one drill', async () => {
   const [right, wrong] = [1, 2].map(() => ({ key: { value: randomBytes(32) } }));
   const backup = { target: at('encrypted'), onError() {}, onNote: vi.fn() };
   const first = await opened(':memory:', { backup, encryption: right });
@@ -50,7 +54,7 @@ it('a wrong key leaves no directory behind, and two handles then share one drill
   await first.set('a', 1);
   await first.close();
   await expect(open(at('staging'), { backup, encryption: wrong })).rejects.toMatchObject({ code: 'invalid-argument' });
-  expect(fs.existsSync(at('staging'))).toBe(false);
+  expect(fs.existsSync(at('staging/n1'))).toBe(false);
   const drills = [1, 2].map(() => opened(at('staging'), { backup: { ...backup, drill: true }, encryption: right }));
   for (const db of await Promise.all(drills)) expect(await db.get('a')).toBe(1);
   expect(backup.onNote.mock.calls.filter(([note]) => note.startsWith('Restored'))).toHaveLength(1);
@@ -90,6 +94,45 @@ it('a former owner warns if it passes over a visitor whose directory is still op
   await opened(at('visitor')).then(() => visitor.close());
   await opened(at('visited'), { backup });
   expect(backup.onNote.mock.calls.join()).toContain('only its directory has them');
+});
+
+it('a start with a wrong key while the store is down binds nothing, and the directory still awaits its drill', async () => {
+  const [right, wrong] = [1, 2].map(() => ({ key: { value: randomBytes(32) } }));
+  const backup = { target: at('locked'), onError: vi.fn() };
+  const first = await opened(':memory:', { backup, encryption: right });
+  await first.set('a', 1);
+  await first.close();
+  const server = createServer((_request, response) => response.writeHead(503).end()).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  const credentials = { accessKeyId: 'a', secretAccessKey: 'b' };
+  const s3 = { endpoint: `http://127.0.0.1:${server.address().port}`, region: 'r', credentials, proxy: false };
+  const down = { target: 's3://acme/shop', s3, timeoutMs: 50, drill: true };
+  await expect(open(at('late'), { backup: down, encryption: wrong })).rejects.toMatchObject({
+    code: 'backup-unavailable',
+  });
+  const visitor = await opened(at('late'));
+  expect((await visitor.status())[0].loading).toMatchObject({ phase: 'closing' });
+  await visitor.close();
+  await expect(open(at('late'), { backup, encryption: wrong })).rejects.toMatchObject({ code: 'invalid-argument' });
+  const db = await opened(at('late'), { backup, encryption: right });
+  expect(await db.get('a')).toBe(1);
+  await expect(db.flushBackup()).rejects.toMatchObject({ details: { reason: 'drill' } });
+  await db.close();
+  await expect(open(at('late'), { backup, encryption: wrong })).rejects.toMatchObject({ code: 'invalid-argument' });
+});
+
+it('the node notes the clock of a start without a backup, and the next run stores that', async () => {
+  const backup = { target: at('noted-series'), onError() {} };
+  const notes = () => JSON.parse(fs.readFileSync(at('noted/n1/clock.json'), 'utf8'));
+  for (const options of [{ backup }, {}]) {
+    const db = await opened(at('noted'), options);
+    await db.add('a', 1).then(() => db.close());
+  }
+  const [note] = notes();
+  await (await opened(at('noted'), { backup })).close();
+  const { start } = await (await Catalog.of(new DiskFolder(backup.target))).head();
+  expect([start.clockNotes[0], note.boot]).toEqual([note, start.clock.boot]);
 });
 
 it('a database stays closed after a failed restore, unless there is no backup', async () => {

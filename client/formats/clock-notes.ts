@@ -1,0 +1,47 @@
+/**
+ * What the node of an embedded database has seen of the clock, also while no backup ran. The next run of a continuous backup copies
+ * these notes into its series, where they show a step even after a reboot.
+ */
+import { clockToleranceMs } from '../wire/version-lead.ts';
+
+/** In the node's directory. A continuous backup creates it, and the node keeps notes only if it exists. */
+export const clockNotesFile = 'clock.json';
+
+export interface ClockNote {
+  readonly boot: string;
+  readonly wallMs: number;
+  /** The time of day minus the uptime. */
+  readonly offsetMs: number;
+  /** How far the versions were ahead of the time of day. */
+  readonly leadMs: number;
+}
+
+const notesMax = 100;
+
+export const isLeading = ({ leadMs }: ClockNote): boolean => leadMs > 2 * clockToleranceMs;
+
+export const isSameClock = (earlier: ClockNote | undefined, later: ClockNote): boolean =>
+  earlier?.boot === later.boot &&
+  Math.abs(earlier.offsetMs - later.offsetMs) <= clockToleranceMs &&
+  isLeading(earlier) === isLeading(later);
+
+/** Keeps the first and the last note of each stretch without a change. */
+export function withNote(notes: readonly ClockNote[], note: ClockNote): ClockNote[] {
+  const replacesLast = isSameClock(notes.at(-1), note) && isSameClock(notes.at(-2), note);
+  return [...(replacesLast ? notes.slice(0, -1) : notes), note].slice(-notesMax);
+}
+
+/** Those from the version with this time on. Versions order the notes, because the time of day cannot. */
+export const notesSince = (notes: readonly ClockNote[], versionMs: number): ClockNote[] =>
+  notes.filter(({ wallMs, leadMs }) => wallMs + leadMs >= versionMs - clockToleranceMs);
+
+/** A damaged file must stop neither the database nor its backup, so it counts as empty. */
+export function parseNotes(text: string): ClockNote[] {
+  try {
+    return (JSON.parse(text) as ClockNote[]).filter(({ wallMs, offsetMs, leadMs }) =>
+      Number.isFinite(wallMs + offsetMs + leadMs),
+    );
+  } catch {
+    return [];
+  }
+}
