@@ -20,6 +20,8 @@ const shareBesideOthers = 1 / 8;
 const bytesPerSecondMin = 256 * 1_024;
 /** A node is idle after a period without foreground work. */
 const periodMs = 100;
+/** A light load leaves some periods empty, and so do clients that background work has delayed. */
+const quietMs = 2_000;
 /** The rest after a write, relative to its duration. One that took seconds met a stalled disk, and resting helps nobody. */
 const restAfterWrite = { factor: 3, msMax: 250 } as const;
 /** What may be spent at once after a pause. */
@@ -43,6 +45,7 @@ export class Pacer {
   #alarm: Timer | null = null;
   #filledAtMs: number;
   #periodBeganAtMs: number;
+  #calledAtMs: number;
   #hasFelt = false;
   /** There was no foreground work in the last period. At first that is not known. */
   #isAlone = false;
@@ -55,6 +58,7 @@ export class Pacer {
     this.#tokens = this.#burstBytes;
     this.#filledAtMs = now;
     this.#periodBeganAtMs = now;
+    this.#calledAtMs = now;
   }
 
   /** What may be spent now. */
@@ -74,6 +78,11 @@ export class Pacer {
 
   get hasForegroundWork(): boolean {
     return !this.#isAlone;
+  }
+
+  /** There was foreground work in the last seconds. Steps that block the event loop for long must wait until this is false. */
+  get hasCallers(): boolean {
+    return this.#options.nowMs() - this.#calledAtMs < quietMs;
   }
 
   /** How large one piece of work may be: beside foreground work about a millisecond, for it holds up everything else. */
@@ -183,6 +192,7 @@ export class Pacer {
   #endPeriod(now: number): void {
     this.#fill();
     this.#periodBeganAtMs = now;
+    if (this.#hasFelt) this.#calledAtMs = now;
     this.#isAlone = !this.#hasFelt;
     this.#hasFelt = false;
   }

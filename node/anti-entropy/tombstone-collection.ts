@@ -53,7 +53,7 @@ export interface TombstoneCollectionOptions {
   };
   readonly clock: { ahead(ms: number): number; observe(timestamp: number): void };
   readonly outbox: Outbox;
-  readonly pacer?: { readonly hasForegroundWork: boolean };
+  readonly pacer?: { readonly hasCallers: boolean };
   readonly log: Pick<Log, 'error'>;
   readonly nowMs: () => number;
   readonly during: (work: () => void) => void;
@@ -338,7 +338,7 @@ export class TombstoneCollection {
       this.#listsCheckedAtMs = nowMs();
       for (const partition of partitionsWithObsoleteLists(store.versions)) this.sweep(partition);
     }
-    this.#rowsLeft = pacer?.hasForegroundWork === false ? idleSweepRows : sweepRows;
+    this.#rowsLeft = pacer?.hasCallers === false ? idleSweepRows : sweepRows;
     this.#continueSweeps();
   }
 

@@ -32,7 +32,7 @@ export interface SweeperOptions {
   readonly clock: Pick<HybridClock, 'ownWallMs'>;
   readonly outbox: Pick<Outbox, 'isUp'>;
   readonly expiry: Pick<Expiry, 'delete'>;
-  readonly pacer: Pick<Pacer, 'hasForegroundWork' | 'whenFree' | 'spent' | 'waited'>;
+  readonly pacer: Pick<Pacer, 'hasCallers' | 'whenFree' | 'spent' | 'waited'>;
   readonly nowMs: () => number;
 }
 
@@ -57,8 +57,6 @@ const keysPerCommit = 100;
 const behindMsPerKey = 25;
 const onTimeMs = 5_000;
 const keysBesideOthers = 50;
-/** Clients delayed by a fast pass send nothing for a moment, but are still there. */
-const quietMs = 2_000;
 /** Reading and sorting a window costs about a microsecond per entry. */
 const windowEntries = { alone: 32_768, besideOthers: 4_096 } as const;
 /** By default at most 4,000 keys per second. In a large table each deletion writes a page. */
@@ -81,7 +79,6 @@ export class Sweeper {
   /** Keys that got an expiry, minus those deleted. It accumulates only while there is a backlog. */
   #credit = 0;
   #behindUntilMs = 0;
-  #calledAtMs = Number.NEGATIVE_INFINITY;
   #isStopped = false;
   readonly #read: PeriodicRead;
 
@@ -103,8 +100,7 @@ export class Sweeper {
   }
 
   tick(): void {
-    const { store, pacer, nowMs } = this.#options;
-    if (pacer.hasForegroundWork) this.#calledAtMs = nowMs();
+    const { store } = this.#options;
     if (store.past.due.isUnused) return;
     if (store.past.isKept) for (const pass of [this.#prompt, this.#late]) this.#step(pass);
   }
@@ -135,12 +131,8 @@ export class Sweeper {
     });
   }
 
-  get #hasCallers(): boolean {
-    return this.#options.nowMs() - this.#calledAtMs < quietMs;
-  }
-
   #givesWay({ dueMs }: Due): boolean {
-    return this.#hasCallers && this.#options.clock.ownWallMs - dueMs > onTimeMs;
+    return this.#options.pacer.hasCallers && this.#options.clock.ownWallMs - dueMs > onTimeMs;
   }
 
   /** The key limit of a commit that starts with this entry. */
@@ -196,7 +188,7 @@ export class Sweeper {
     const byMs = Math.max(0, clock.ownWallMs - pass.lagMs);
     const isLate = pass === this.#late;
     const dues: Due[] = [];
-    const passedMax = this.#hasCallers ? passedBesideOthers : passedPerStep;
+    const passedMax = this.#options.pacer.hasCallers ? passedBesideOthers : passedPerStep;
     let [places, keysMax] = [0, 1];
     if (!isLate && this.#window.places.length === 0) this.#takeWindow();
     const window = this.#window.places;
@@ -233,7 +225,7 @@ export class Sweeper {
   /** Moves the prompt pass beyond entries that are long overdue, and keeps them. */
   #takeWindow(): void {
     const { store, clock, topology } = this.#options;
-    const entriesMax = windowEntries[this.#hasCallers ? 'besideOthers' : 'alone'];
+    const entriesMax = windowEntries[this.#options.pacer.hasCallers ? 'besideOthers' : 'alone'];
     const { from } = this.#prompt;
     const places: string[] = [];
     for (const place of store.past.due.places(from, Math.max(0, clock.ownWallMs - onTimeMs)))

@@ -44,6 +44,15 @@ class Bench {
 }
 
 describe('the pacer', () => {
+  it('has callers during a brief pause of the load, and none after a long one', () => {
+    const bench = new Bench();
+    bench.pass(3_000, true);
+    bench.pass(1_000);
+    expect([bench.pacer.hasForegroundWork, bench.pacer.hasCallers]).toEqual([false, true]);
+    bench.pass(1_000);
+    expect(bench.pacer.hasCallers).toBe(false);
+  });
+
   it('keeps to its maximum, whatever the pieces', () => {
     for (const pieceBytes of [1_000, 64 * KiB, 600 * KiB]) {
       const bench = new Bench();

@@ -10,7 +10,7 @@ import { openStore, partitionOf } from '../store/helpers.ts';
  * A replica with `keys` keys that expired at 1 ms. n1 is the first replica. Its pacer resumes work only when the test
  * does so.
  */
-function replica(self: string, keys: number, hasForegroundWork = false) {
+function replica(self: string, keys: number, hasCallers = false) {
   const { store, runtime } = openStore();
   store.format.raise(2, () => {});
   runtime.settle();
@@ -23,7 +23,7 @@ function replica(self: string, keys: number, hasForegroundWork = false) {
   const [members, free, clock] = [['n1', 'n2', 'n3'], { holderOf: () => null }, { ownWallMs: 0 }];
   const paced: (() => void)[] = [];
   const pacer = {
-    hasForegroundWork,
+    hasCallers,
     spent: () => {},
     waited: () => {},
     whenFree: (action: () => void) => paced.push(action) > 0,
@@ -87,7 +87,7 @@ it('an older backlog yields to clients, but keeps up with new keys', () => {
   expect(takenBy(9_500)).toBe(3_100);
 });
 
-it('does not treat a brief pause in client load as idleness', () => {
+it('deletes a backlog at full speed once the callers are gone', () => {
   const { takenBy, paced, pacer } = replica('n1', 900, true);
   const goOnAt = (wallMs: number): number => {
     takenBy(wallMs);
@@ -95,8 +95,9 @@ it('does not treat a brief pause in client load as idleness', () => {
     return takenBy(wallMs);
   };
   expect(takenBy(9_000)).toBe(50);
-  pacer.hasForegroundWork = false;
-  expect([10_000, 11_000].map(goOnAt)).toEqual([100, 900]);
+  expect(goOnAt(10_000)).toBe(100);
+  pacer.hasCallers = false;
+  expect(goOnAt(11_000)).toBe(900);
 });
 
 it('scans only a few keys at a time under client load', () => {
