@@ -1,7 +1,7 @@
 /** `db.access`: management of users and roles. */
 import { wrongSecret } from '../connection/credentials.ts';
 import { invalid, refuseUnknown, type OperationOptions } from '../options.ts';
-import { decodePrefix, encodePrefix, type Prefix } from '../keys/prefix.ts';
+import { encodePrefix, type Prefix } from '../keys/prefix.ts';
 import { pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import { isAccessName, nameRule, type AccessRecord, type UserRecord } from '../wire/auth/access-record.ts';
@@ -11,7 +11,7 @@ import { saltPassword } from '../wire/auth/password.ts';
 import { stripFileArtifacts } from '../wire/auth/secret-text.ts';
 import { randomBytes, saltBytes, verifierOf } from '../wire/auth/scram.ts';
 import { changeAccess, readAccess, recordOf, type AccessChange } from './access-changes.ts';
-import { refuseLimitToTenant } from './tenant-roles.ts';
+import { prefixOfRole, refuseLimitToTenant, tenantNamesIn } from './tenant-roles.ts';
 
 export interface Role {
   /** The name by which users refer to the role. */
@@ -84,10 +84,11 @@ export class Access {
 
   /** Lists all roles with their permissions. */
   async roles(options?: OperationOptions): Promise<Role[]> {
-    return recordOf(this.#router, await this.export(options)).roles.map(({ name, read, write, operate, admin }) => ({
+    const { roles } = recordOf(this.#router, await this.export(options));
+    return roles.map(({ name, read, write, operate, admin, tenants }) => ({
       name,
-      read: read.map(decodePrefix),
-      write: write.map(decodePrefix),
+      read: read.map((prefix) => prefixOfRole(prefix, tenants)),
+      write: write.map((prefix) => prefixOfRole(prefix, tenants)),
       operate,
       admin,
     }));
@@ -104,7 +105,8 @@ export class Access {
       throw invalid(right, 'an array of tuples, as [["shop"]],', given);
     };
     const [operate, admin] = [flag('operate', rights.operate), flag('admin', rights.admin)];
-    const role = { name: nameOf('role', name), read: prefixes('read'), write: prefixes('write'), operate, admin };
+    const given = { name: nameOf('role', name), read: prefixes('read'), write: prefixes('write'), operate, admin };
+    const role = { ...given, ...tenantNamesIn(this.#router, rights) };
     if (operate || admin) await refuseLimitToTenant(this.#router, rights, options);
     return changeAccess(this.#router, (record) => ({ ...record, roles: replacing(record.roles, role) }), options);
   }

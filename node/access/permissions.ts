@@ -182,7 +182,7 @@ function range(
   const isInstant = message[0] === Tag.range && fieldsOf(message).limit === 0 && (isWhole || to <= beginningOfKeys);
   if (isSingleKey({ from, to }) && isStateOfOwnTenant(from, principal.rights, spaceRules)) return null;
   const lack = isInstant ? null : lackIn([{ from, to }], principal.rights);
-  // A restore writes the rows of tenants before nodes learn their name, and only then are roles limited to one tenant.
+  // A restore writes the rows of tenants before nodes learn their name, and only then is a plain prefix limited to one tenant.
   if (lack === null && !isInstant && (flags & RangeFlag.restore) !== 0 && !principal.rights.mayRead(''))
     return 'read as part of a restore: that needs read of []';
   return lack !== null && isIndexCheck(message) ? `${lack}, which tell whether that space has indexes` : lack;

@@ -1,6 +1,6 @@
 /**
- * What a stored role grants once a name is that of tenants. Nodes decide this, because a role can be older than the name, and because
- * its stored prefixes must stay readable for released clients.
+ * What a stored role grants under the name of tenants, which the role itself or the database can state. Nodes decide this, because a
+ * role can be older than the name, and because its stored prefixes must stay readable for released clients.
  */
 import { isIndexKey, spaceIdOfKey, type SpaceId } from '../../client/formats/space-record.ts';
 import { prefixOfTenants } from '../../client/formats/tenant-keys.ts';
@@ -11,11 +11,11 @@ import type { Grant } from './rights.ts';
 
 export type IsTenant = (name: SpaceId) => boolean;
 
-export function grantOf({ read, write, operate, admin }: RoleRecord, isTenant: IsTenant): Grant {
+export function grantOf({ read, write, operate, admin, tenants = [] }: RoleRecord, isTenant: IsTenant): Grant {
   /** The prefix of all tenants of its name, if this prefix names one of them. */
   const tenantsAround = (prefix: Key): Key | undefined => {
     const name = isIndexKey(prefix) ? undefined : spaceIdOfKey(prefix);
-    if (name === undefined || !isTenant(name)) return undefined;
+    if (name === undefined || !(tenants.includes(name) || isTenant(name))) return undefined;
     const all = prefixOfTenants(name);
     return prefix !== all && prefix.startsWith(all) ? all : undefined;
   };

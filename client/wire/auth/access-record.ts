@@ -22,6 +22,8 @@ export interface RoleRecord {
   readonly write: readonly Key[];
   readonly operate: boolean;
   readonly admin: boolean;
+  /** The encoded names that the role was given as those of tenants, whether or not the database has such tenants. */
+  readonly tenants?: readonly string[];
 }
 
 export interface UserRecord {
@@ -127,7 +129,16 @@ const verifier = { storedKey: isKey, serverKey: isKey };
 const isRecord = mapOf({
   mask: isKey,
   costs: areValidCosts,
-  roles: listOf(mapOf({ name: isAccessName, read: arePrefixes, write: arePrefixes, operate: isFlag, admin: isFlag })),
+  roles: listOf(
+    mapOf({
+      name: isAccessName,
+      read: arePrefixes,
+      write: arePrefixes,
+      operate: isFlag,
+      admin: isFlag,
+      tenants: (value) => value === undefined || arePrefixes(value),
+    }),
+  ),
   users: listOf(
     mapOf({
       name: isAccessName,

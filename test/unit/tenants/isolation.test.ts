@@ -236,6 +236,24 @@ it('a role that is older than the tenants is limited to its tenant, also in an o
   });
 });
 
+it('a tenant’s role is exact where the rows are plain keys, also as a copy, and a role for the family is not', () =>
+  simulate({ ...options, nodes: 1 }, async ({ db, cluster }) => {
+    const [mine, longer] = [[...own(1)], [...user.in('acme', 'eu')(1)]];
+    await db.setMany([mine, longer].map((key) => [key, 1]));
+    const { read, write } = (await db.access.roles()).find(({ name }) => name === 'acme');
+    await db.access.setRole('copy', { read, write });
+    await db.access.setRole('family', { read: [[['org', 'acme']]] });
+    await db.access.import(await db.access.export());
+    const logIn = async (role) => cluster.connect({ token: (await db.access.addUser(role, { roles: [role] })).token });
+    for (const handle of [await logIn('acme'), await logIn('copy')]) {
+      expect(await handle.get(mine)).toBe(1);
+      await expect(handle.get(longer)).rejects.toMatchObject({ code: 'not-allowed' });
+      await expect(handle.set(longer, 2)).rejects.toMatchObject({ code: 'not-allowed' });
+      await expect(handle.count({ startsWith: [['org', 'acme']] })).rejects.toMatchObject({ code: 'not-allowed' });
+    }
+    expect(await (await logIn('family')).get(longer)).toBe(1);
+  }));
+
 it('a tenant’s role reads no other tenant while a restore has written the rows, but not the name of the tenants', async () => {
   const backup = await inCluster(({ db, raw }) =>
     prepare(db).then(() => takeBackup(raw, new MemoryDisk().folder('b'))),
@@ -263,7 +281,7 @@ it('a tenant’s role reads no other tenant while a restore has written the rows
       await expect(ann.get(longer)).rejects.toMatchObject({ code: 'not-allowed' });
       expect([await db.get(longer), await ann.count(org('acme'))]).toEqual([1, 0]);
     },
-    { ...options, nodes: 3 },
+    { ...options, roles: { ...options.roles, acme: { read: [[['org', 'acme']]] } }, nodes: 3 },
   );
 });
 
