@@ -26,9 +26,9 @@ room('client/config', '^client/config/', 'client/wire', 'claims');
 // In order: code shared by all calls, the administrative calls, and the `Database` class that exposes them.
 room(
   'client',
-  '^client/(?!(database|index|deprecated|proof)[.]ts$)((ranges|connection|transaction|keys)/)?[^/]+$' +
-    // Lookups in a tenant ask a node for the record of their space.
-    '|^client/(admin/(node-call|retry-request)|schemas/records)[.]ts$',
+  '^client/(?!(database|index|deprecated|proof)[.]ts$)((ranges|connection|transaction|keys|keys/identity)/)?[^/]+$' +
+    // Lookups ask a node for the record of their space, and compare their build with it.
+    '|^client/(admin/(node-call|retry-request)|schemas/(records|compatibility|builds/[^/]+))[.]ts$',
   'client/wire',
   'client/config',
 );

@@ -10,12 +10,31 @@ import { reservedKey } from '../wire/placement/reserved-keys.ts';
 import { schemaVersionMax } from '../wire/values/schema-version.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
 
+/** Of index functions with their helpers. */
+export interface SourceHashes {
+  /** Two builds of one program can differ here. */
+  readonly code: string;
+  readonly constants: string;
+  /** Of captured values that may be caches. */
+  readonly state: string;
+  /** Something could not be read, so equal hashes prove nothing. */
+  readonly isPartial?: boolean;
+}
+
+/** A build of the index functions that has agreed with all rows. A write by another build removes the optional fields. */
+export interface RecordedBuild {
+  readonly source: SourceHashes;
+  readonly quietSinceMs?: number;
+  /** It has written or compared every row. */
+  readonly isCurrent?: boolean;
+}
+
 export interface RecordedIndex {
   readonly name: string;
   readonly unique: boolean;
   readonly global?: boolean;
   readonly fingerprint: string;
-  readonly source: { readonly code: string; readonly literals: string };
+  readonly source: SourceHashes;
 }
 
 /** A copy of the state key of an index. */
@@ -37,6 +56,7 @@ export interface SpaceRecord {
   readonly newestRow: number;
   /** The indexes of the version in force. */
   readonly indexes: readonly RecordedIndex[];
+  readonly builds?: readonly RecordedBuild[];
   /** The space is a table of the gateway with indexes, so a commit that changes a row must read the table's definition. */
   readonly hasTableIndexes?: boolean;
   /** The name is that of tenants (tenant-keys.ts), and each of their spaces has its own record. */
@@ -108,6 +128,7 @@ export function encodeSpaceRecord(record: SpaceRecord): Uint8Array {
     isTenant,
     isOfTenant,
     states = [],
+    builds = [],
   } = record;
   return encodeValue({
     version,
@@ -115,6 +136,7 @@ export function encodeSpaceRecord(record: SpaceRecord): Uint8Array {
     indexes,
     migration,
     details,
+    ...(builds.length > 0 && { builds }),
     ...(hasTableIndexes === true && { hasTableIndexes }),
     ...(isTenant === true && { isTenant }),
     ...(isOfTenant === true && { isOfTenant, states }),
@@ -130,13 +152,15 @@ export function decodeSpaceRecord(value: Value): SpaceRecord {
 }
 
 function isRecord(value: unknown): value is SpaceRecord {
-  const { version, newestRow, indexes, migration } = (value ?? {}) as Record<string, unknown>;
+  const { version, newestRow, indexes, migration, builds = [] } = (value ?? {}) as Record<string, unknown>;
   const { phase, rows } = (migration ?? {}) as Record<string, unknown>;
   return (
     isVersion(version) &&
     isVersion(newestRow) &&
     Array.isArray(indexes) &&
     indexes.every(isIndex) &&
+    Array.isArray(builds) &&
+    builds.every((build: Partial<RecordedBuild> | null) => typeof build?.source?.code === 'string') &&
     (migration === null || (typeof phase === 'string' && phase.length <= 100 && Number.isSafeInteger(rows)))
   );
 }

@@ -4,7 +4,8 @@
  * Without a version it is the index's `isUnique`, and counts as built for version 1. Released clients take the two other forms as
  * "not built".
  */
-import { isEditedSource, isSameSource, type SourceHashes } from './function-source.ts';
+import type { SourceHashes } from '../formats/space-record.ts';
+import { isEditedSource, isSameSource } from './identity/function-source.ts';
 import { isPlainObject, type Index, type TenantFamily } from './indexes.ts';
 import { schemaVersionFor, type SpaceDefinition } from './space.ts';
 
@@ -57,10 +58,15 @@ export function mayServe(state: unknown, { space, index }: DefinedIndex): boolea
   return state.unique === index.isUnique && (state.global === true) === index.isGlobal && hasSameFunction && isCovered;
 }
 
-/** Whether the state serves the definition, and was written by the same or a later version. */
+/** Whether the state serves the definition, and was written by the same version, or by a later one with the same function. */
 export function isConfirmed(state: unknown, defined: DefinedIndex): boolean {
   const { version } = schemaVersionFor(defined.space);
-  return serves(state, defined) && (defined.index.isOfTable || (isBuiltState(state) && state.version >= version));
+  if (!serves(state, defined)) return false;
+  if (defined.index.isOfTable || !isBuiltState(state)) return defined.index.isOfTable;
+  return (
+    state.version === version ||
+    (state.version > version && !state.source.isPartial && isSameSource(state.source, defined.index.source))
+  );
 }
 
 /** The state of an index that is complete for this definition. It goes on serving the earlier versions that `before` served. */

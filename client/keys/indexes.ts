@@ -9,7 +9,7 @@
  */
 import { types } from 'node:util';
 import { rowPartOf } from '../formats/index-entry.ts';
-import { spaceIdOf } from '../formats/space-record.ts';
+import { spaceIdOf, type SourceHashes } from '../formats/space-record.ts';
 import { mayPointTo, tenantMark } from '../formats/tenant-keys.ts';
 import { inspect } from '../inspect.ts';
 import { invalid } from '../options.ts';
@@ -19,8 +19,8 @@ import { limits } from '../wire/limits.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { isTupleKey } from '../wire/placement/tuple-keys.ts';
 import { featureFamily } from './feature-keys.ts';
-import { fingerprintOf } from './fingerprint.ts';
-import { sourceHashesOf, type SourceHashes } from './function-source.ts';
+import { fingerprintOf } from './identity/fingerprint.ts';
+import { sourceHashesOf } from './identity/function-source.ts';
 import { withKeyArgument } from './key-argument.ts';
 import { decodeParts, type PlainPart } from './key-parts.ts';
 import { decodeKey, encodeKey, type EncodedKey, type KeyPart } from './keys.ts';
@@ -78,8 +78,8 @@ export class Index {
   readonly stateKey: readonly KeyPart[];
   /** About the index function. A definition has no handle, so the next one that uses it emits this. @internal */
   warning: string | undefined;
-  /** The text of the application's function. @internal */
-  sourceText = '';
+  /** The application's function, and the schema whose output it gets. @internal */
+  given: { readonly fn: unknown; readonly schema: unknown } | undefined;
   /** @internal */
   tenant: TenantPlace | undefined;
   /** @internal */
@@ -109,7 +109,7 @@ export class Index {
 
   /** @internal */
   get source(): SourceHashes {
-    return (this.#source ??= sourceHashesOf(this.sourceText));
+    return (this.#source ??= sourceHashesOf(this.given?.fn, this.given?.schema));
   }
 
   /** The entries of a row, by encoded key. @throws DtpError `value-invalid`, with the function's error as its cause. */
@@ -225,7 +225,13 @@ export const indexedSpaces = new Set<string>();
 const indexedSpacesMax = 1_000;
 
 /** @throws DtpError `invalid-argument`. */
-export function indexesOf(space: string, by: unknown = {}, unique: unknown = [], passKey?: unknown): Index[] {
+export function indexesOf(
+  space: string,
+  by: unknown = {},
+  unique: unknown = [],
+  passKey?: unknown,
+  schema?: unknown,
+): Index[] {
   if (passKey !== undefined && typeof passKey !== 'boolean') throw invalid('passKey', 'true or false', passKey);
   if (!isPlainObject(by)) throw invalid('by', 'an object with a function for each index', by);
   const names = Object.keys(by);
@@ -237,7 +243,7 @@ export function indexesOf(space: string, by: unknown = {}, unique: unknown = [],
     const warn = (message: string): void => void (index.warning = message);
     const fn = withKeyArgument(valuesOf as (value: unknown) => IndexValue, passKey, labelOf(space, name), warn);
     const index = new Index(space, name, fn, unique.includes(name));
-    index.sourceText = String(valuesOf);
+    index.given = { fn: valuesOf, schema };
     return index;
   });
 }

@@ -5,13 +5,21 @@
  * complete if it arrives while its reader trusts the state, or if the index was built at the page's timestamp.
  */
 import type { Router } from '../connection/routing.ts';
-import { isBuiltState, isClosedState, mayServe, serves, type DefinedIndex } from '../keys/index-states.ts';
+import {
+  isBuiltState,
+  isClosedState,
+  mayServe,
+  serves,
+  type BuiltState,
+  type DefinedIndex,
+} from '../keys/index-states.ts';
 import type { Index } from '../keys/indexes.ts';
 import { encodeKey } from '../keys/keys.ts';
 import { schemaVersionFor } from '../keys/space.ts';
 import { decodeOf } from '../keys/stored.ts';
 import type { OperationOptions } from '../options.ts';
-import { knownStored, readCopy, type Stored } from '../schemas/records.ts';
+import { isBuildAdmitted, requireBuild } from '../schemas/builds/build-check.ts';
+import { knownStored, lastStored, readCopy, recordFor, type Stored } from '../schemas/records.ts';
 import { DtpError } from '../wire/errors.ts';
 import { NEWEST, RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
@@ -69,7 +77,30 @@ function heldTrust(router: Router, defined: DefinedIndex, moment: Moment): Trust
 /** The result of `requireBuilt`, if that needs no request. */
 export function knownTrust(router: Router, defined: DefinedIndex, moment: Moment): Trust | undefined {
   const trust = heldTrust(router, defined, moment);
-  return trust !== undefined && isCoverageKnown(router, defined, trust.state, moment) ? trust : undefined;
+  if (trust === undefined || !isCoverageKnown(router, defined, trust.state, moment)) return undefined;
+  if (!hasBuilds(defined, trust.state)) return trust;
+  return knowsRecordOf(router, defined, trust.state) && isBuildAdmitted(router, defined.space, 'lookup', defined.family)
+    ? trust
+    : undefined;
+}
+
+const hasBuilds = ({ space }: DefinedIndex, state: unknown): state is BuiltState =>
+  space.versioning !== undefined && isBuiltState(state);
+
+const knowsRecordOf = (router: Router, { space }: DefinedIndex, { version }: BuiltState): boolean =>
+  (lastStored(router, space.name)?.record.version ?? 0) >= version;
+
+/** For a state that serves the definition. @throws (rejects with) DtpError `index-not-built` if the entries are another function's. */
+export async function requireAgreement(
+  router: Router,
+  defined: DefinedIndex,
+  state: unknown,
+  moment: Moment,
+): Promise<void> {
+  await requireCoverage(router, defined, state, moment);
+  if (!hasBuilds(defined, state)) return;
+  if (!knowsRecordOf(router, defined, state)) await recordFor(router, defined.space);
+  await requireBuild(router, defined.space, 'lookup', defined.family);
 }
 
 /**
@@ -91,7 +122,7 @@ export async function requireBuilt(
     trust = await readState(router, defined, moment, options);
     if (!serves(trust.state, defined)) throw notBuilt(defined, trust.state, moment);
   }
-  await requireCoverage(router, defined, trust.state, moment);
+  await requireAgreement(router, defined, trust.state, moment);
   return trust;
 }
 
@@ -173,7 +204,7 @@ function reasonOf({ space, index }: DefinedIndex, state: unknown): [reason: stri
   const hint = mayBeKept
     ? ' If the functions in migrations leave its values as they are, name it in keepsIndexes.'
     : mayServe(state, { space, index })
-      ? ' Its function has another source. If it gives the same values, name the index in keepsIndexes.'
+      ? ' Its function, a constant, a helper or a default differs. If it gives the same values, name the index in keepsIndexes.'
       : '';
   return [`is not built for version ${version} yet`, `db.migrate(space) builds it.${hint}`];
 }

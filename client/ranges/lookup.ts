@@ -14,11 +14,12 @@ import { DtpError } from '../wire/errors.ts';
 import { noPackedRows, RowReader, unpackRows, type PackedRows } from '../wire/messages/packed-rows.ts';
 import { NEWEST } from '../wire/messages/range-messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
-import { mismatchError, requireCoverage } from './index-coverage.ts';
+import { mismatchError } from './index-coverage.ts';
 import {
   isStillTrusted,
   isVersioned,
   readTrust,
+  requireAgreement,
   requireBuilt,
   requireBuiltForPage,
   type Trust,
@@ -162,7 +163,7 @@ export function lookupSource(
     const local = isLocal() ? await entries.next(limit) : null;
     const localTrust = local && (await readTrust(router, lookup, entries.moment, calls));
     if (local !== null && localTrust !== null) {
-      await requireCoverage(router, lookup, localTrust.state, entries.moment);
+      await requireAgreement(router, lookup, localTrust.state, entries.moment);
       confirmedAt = local.at;
       return local;
     }

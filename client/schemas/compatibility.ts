@@ -1,7 +1,7 @@
 /** Compares a versioned definition with the record of its space, and makes the record that puts it into force. */
-import type { MigrationProgress, RecordedIndex, SpaceRecord } from '../formats/space-record.ts';
+import type { MigrationProgress, RecordedIndex, SourceHashes, SpaceRecord } from '../formats/space-record.ts';
 import { inspect } from '../inspect.ts';
-import { isEditedSource, isSameSource } from '../keys/function-source.ts';
+import { combinedSource, isEditedSource, isSameSource } from '../keys/identity/function-source.ts';
 import type { Index } from '../keys/indexes.ts';
 import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../keys/space.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -37,6 +37,10 @@ function recordedIndexesOf({ indexes }: SpaceDefinition): RecordedIndex[] {
     }));
 }
 
+/** Identifies a build. */
+export const sourceOfIndexes = (indexes: readonly Pick<Index, 'name' | 'source'>[]): SourceHashes =>
+  combinedSource([...indexes].sort((a, b) => (a.name < b.name ? -1 : 1)).map(({ source }) => source));
+
 /** The record that puts the definition's version into force. */
 export function inForce(space: SpaceDefinition, current: SpaceRecord, migration: MigrationProgress): SpaceRecord {
   requireOwnName(space, current);
@@ -44,10 +48,12 @@ export function inForce(space: SpaceDefinition, current: SpaceRecord, migration:
   const all = [...new Set([...functions, ...(space.versioning?.functions ?? [])])].sort((a, b) => a - b);
   const details: History = { functions: all, oldestRow };
   const { version } = schemaVersionFor(space);
+  const indexes = recordedIndexesOf(space);
   const record = {
     ...current,
     version,
-    indexes: recordedIndexesOf(space),
+    indexes,
+    builds: indexes.length === 0 ? [] : [{ source: sourceOfIndexes(indexes), isCurrent: true }],
     migration,
     details,
     ...(space.tenant && { isOfTenant: true }),
@@ -99,9 +105,11 @@ export function requireCompatible(space: SpaceDefinition, record: SpaceRecord): 
   const [own, recorded] = [recordedIndexesOf(space), record.indexes];
   const index = (firstMissing(own, recorded) ?? firstMissing(recorded, own))?.name;
   if (index !== undefined)
-    throw refusal(`the index ${inspect(index)} differs from the recorded definition of that version`, advice, {
-      index,
-    });
+    throw refusal(
+      `the index ${inspect(index)} differs from the recorded definition of that version, perhaps in a constant or helper`,
+      advice,
+      { index },
+    );
   if (space.versioning?.functions.includes(version) === true && !functions.includes(version))
     throw refusal('that version was put into force without its migration function', advice);
 }
@@ -137,7 +145,7 @@ function changeOfIndex({ indexes, versioning }: SpaceDefinition, old: IndexInFor
     isSameSource(old.source ?? index.source, index.source);
   return isSame || versioning?.namesIndex(old.name, from) === true
     ? undefined
-    : 'it changes the function of that index';
+    : 'it changes the function of that index, or a constant, helper or default that it uses';
 }
 
 /** @throws DtpError `space-outdated` unless the definition can maintain all these indexes of the earlier version `from`. */

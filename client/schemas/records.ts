@@ -44,6 +44,10 @@ export function knownRecord(router: Router, name: string): SpaceRecord | undefin
   return knownStored(router, name)?.record;
 }
 
+/** Also after a disconnection, for a caller that reads the record again beside its work. */
+export const lastStored = (router: Router, name: string): Stored | undefined =>
+  knownSpaces.get(router)?.get(name)?.stored;
+
 export function knownStored(router: Router, name: string): Stored | undefined {
   const known = knownSpaces.get(router)?.get(name);
   return known?.disconnections === router.disconnections ? known.stored : undefined;

@@ -1,16 +1,18 @@
 /** Updates the indexes of the rows that a transaction changes, just before its commit. */
 import { isDeepStrictEqual } from 'node:util';
 import { globalEntryOf } from '../../formats/tenant-keys.ts';
-import { otherFormOf, type IndexEntry } from '../../keys/indexes.ts';
+import { otherFormOf, type IndexEntry, type TenantFamily } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { warnOfFunction } from '../../ranges/index-warnings.ts';
 import { routerOf } from '../../router-of.ts';
+import { isBuildAdmitted, requireBuild } from '../../schemas/builds/build-check.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { releaseGlobal, takeGlobal, takenElsewhere } from '../tenants/global-entries.ts';
+import { beforeWrite } from '../versions/admission.ts';
 import { prepareRow } from '../versions/row-writes.ts';
 import { warnOfErasedFields } from '../versions/write-warnings.ts';
 import { requireEntries } from './entry-check.ts';
@@ -65,6 +67,12 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
       const indexes = admission?.indexes ?? space.indexes;
       if (indexes.length === 0) return undefined;
       const value = await tx.pendingValue(key);
+      const family = space.tenant && (key[0] as TenantFamily);
+      // A deletion hides no row, and it is the way to remove a duplicate before a repair.
+      if (admission !== undefined && value !== null && !isBuildAdmitted(routerOf(db), space, 'write', family))
+        await requireBuild(routerOf(db), space, 'write', family).catch((error: unknown) => {
+          throw beforeWrite(space, error);
+        });
       const oversized: DtpError[] = [];
       const entries = entriesOf(space, row, value, indexes, oversized);
       for (const index of indexes) warnOfFunction(routerOf(db), index);

@@ -8,6 +8,7 @@ import { checkOptions, flagOf, invalid } from '../../options.ts';
 import { reportingProgress } from '../../partial-work.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
+import { buildCheckOf } from '../builds/build-check.ts';
 import { requireCompatible } from '../compatibility.ts';
 import { readRecord } from '../records.ts';
 import { RowCheck } from './check-rows.ts';
@@ -41,8 +42,10 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
 
   const record = await readRecord(routerOf(db), defined.name, calls);
   requireCompatible(defined, record);
-  if (!isDryRun && (await isMigrated(db, defined, record, calls)))
+  if (!isDryRun && (await isMigrated(db, defined, record, calls))) {
+    await buildCheckOf(routerOf(db), defined, record).confirm(calls);
     return { version: record.version, rows: 0, rewritten: 0, built: [], dropped: [] };
+  }
   const target = await targetOf(db, defined, calls);
   if (isDryRun) {
     const afterPage = (rows: number): void => onProgress?.({ phase: 'checking', rows, rewritten: 0 });

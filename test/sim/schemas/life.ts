@@ -10,7 +10,7 @@ import { Random } from '../../../node/testing/world/random.ts';
 import { inCluster } from '../../unit/backup/scene.ts';
 import { MemoryDisk } from '../memory-folder.ts';
 import { Model } from './model.ts';
-import { drawPrograms, type Program } from './programs.ts';
+import { drawPrograms, withHelper, type Program } from './programs.ts';
 import { calls, Finding, requireEqual, Worker, type Process } from './worker.ts';
 
 type Scene = Parameters<Parameters<typeof inCluster>[0]>[0];
@@ -62,7 +62,31 @@ class Life {
     await this.#work(this.#migrate(true));
     await scene.cluster.calm();
     await this.#audit();
+    await this.#deployOtherBuilds();
     return null;
+  }
+
+  /** Under the last version, a build with the same values works beside the first. One that changes an address is refused. */
+  async #deployOtherBuilds(): Promise<void> {
+    const [random, { model }, { cluster }] = [this.#random, this, this.#scene];
+    const build = async (helper: (email: string) => string): Promise<Process> => ({
+      program: withHelper(model.programs, model.inTenants, helper),
+      db: await cluster.connect(),
+    });
+    const aliasing = (alias: unknown) => (email: string) => (email === alias ? 'alias' : email);
+    const builds = [await this.#process(this.#newest), await build(aliasing('nobody'))];
+    for (let i = 0; i < 4; i++) await Promise.all(this.#workers.map((worker) => worker.step(random.pick(builds))));
+    for (const worker of this.#workers) {
+      const [id, stored] = random.shuffled([...model.tickets]).find(([each]) => worker.ids.includes(each)) ?? [];
+      if (id === undefined || stored === undefined) continue;
+      const row = model.ticketFor(stored, this.#newest).value;
+      const address = row['email'];
+      const { db, program } = await build(
+        random.pick([aliasing(address), (email) => (email !== address ? email : '')]),
+      );
+      const outcome = await db.set(worker.keyOf(program, id), row, calls).catch((error: DtpError) => error.code);
+      requireEqual('changed-helper', `a write of ${id}`, outcome, 'space-outdated');
+    }
   }
 
   async #process(version: number): Promise<Process> {

@@ -132,6 +132,18 @@ export function drawPrograms(random: Random, count: number, adopts: boolean, inT
   return programs;
 }
 
+/** The last program, with a helper in its index of addresses. */
+export function withHelper(
+  programs: readonly Program[],
+  inTenants: boolean,
+  helper: (email: string) => string,
+): Program {
+  const program = programs.at(-1) as Program;
+  const define = (inTenants ? tenant('org').space : space) as typeof space;
+  const functions = { ...indexFunctions, email: (row: Row) => helper(row['email'] as string) };
+  return { ...program, ticket: defineTicket(program.shape, programs, true, define, functions) };
+}
+
 const last = (programs: readonly Program[]): Shape => (programs.at(-1) as Program).shape;
 
 type Step = Omit<Program, 'ticket' | 'counter'>;
@@ -141,6 +153,7 @@ function defineTicket(
   steps: readonly Step[],
   isVersioned: boolean,
   define: typeof space,
+  functions = indexFunctions,
 ) {
   const fieldsAt = (level: Level) =>
     Object.fromEntries(added.filter(([at]) => at === level).map(([, name]) => [name, z.string().optional()]));
@@ -159,7 +172,7 @@ function defineTicket(
   );
   return define('ticket', schema, {
     ...(isVersioned && { version: steps.length, migrations: Object.fromEntries(migrations) }),
-    by: Object.fromEntries(Object.entries(indexes).map(([name, { of }]) => [name, indexFunctions[of]])),
+    by: Object.fromEntries(Object.entries(indexes).map(([name, { of }]) => [name, functions[of]])),
     unique: Object.keys(indexes).filter((name) => indexes[name]?.unique),
     ...(define !== space && { global: Object.keys(indexes).filter((name) => indexes[name]?.global) }),
   });

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { space, tenant } from '../../../client/index.ts';
 import { stateKeyOf } from '../../../client/keys/indexes.ts';
-import { run, warningsOf } from './programs.ts';
+import { outdated, run, warningsOf } from './programs.ts';
 
 const optionsOf = (version, codes) => ({ version, by: { code: (row) => codes[row.city] }, unique: ['code'] });
 const [before, after] = [
@@ -19,10 +19,7 @@ describe.each([
     (shop, id) => shop.in(id)(1),
   ],
 ])('in the space %s', (name, define, keyOf) => {
-  it.each([
-    ['reindex', 1],
-    ['migrate', 2],
-  ])('a dry run finds a changed constant, and %s repairs the index', (repair, version) =>
+  it('a changed constant is refused, a dry run counts its entries, and a higher version rebuilds the index', () =>
     run(async ({ db }) => {
       const [old, changed] = [before, after].map((codes) => define(optionsOf(1, codes)));
       for (const city of ['Oslo', 'Bergen', 'Bodo', 'Molde']) await db.set(keyOf(old, city), { city });
@@ -30,16 +27,21 @@ describe.each([
       const entries = name === 'shop' ? 3 : 6;
       expect(await db.reindex(changed, dryRun)).toEqual({ rows: 4, added: entries, removed: entries });
 
-      const shop = define(optionsOf(version, after));
-      await db.set(keyOf(changed, 'twin'), { city: 'Molde' });
-      await expect(db[repair](shop)).rejects.toMatchObject({ code: 'unique-violation' });
-      await db.delete(keyOf(changed, 'twin'));
-      await db[repair](shop);
+      await expect(db.set(keyOf(changed, 'twin'), { city: 'Molde' })).rejects.toMatchObject(
+        outdated({ index: 'code' }),
+      );
+      await expect(db.count(changed.by.code.equals(4))).rejects.toMatchObject({ code: 'index-not-built' });
+      await expect(db.reindex(changed)).rejects.toMatchObject(outdated());
+
+      const shop = define(optionsOf(2, after));
+      await db.set(keyOf(old, 'twin'), { city: 'Molde' });
+      await expect(db.migrate(shop)).rejects.toMatchObject({ code: 'unique-violation' });
+      await db.delete(keyOf(old, 'twin'));
+      await db.migrate(shop);
       expect(await db.reindex(shop, dryRun)).toEqual({ rows: 4, added: 0, removed: 0 });
       const rows = await db.list(shop.by.code.range()).toArray();
       expect(rows.map(({ value }) => value.city)).toEqual(['Bergen', 'Oslo', 'Molde']);
-    }),
-  );
+    }));
 
   it('a slow first writer does not reopen an index that a migration has closed', () =>
     run(async ({ db, cluster, sleep }) => {
@@ -66,7 +68,10 @@ describe.each([
 it('the warning of a missed row names a changed function as its cause', () =>
   run(async ({ db }) => {
     const warnings = warningsOf(db);
-    await db.set(space('shop', optionsOf(1, before))(1), { city: 'Oslo' });
-    await db.count(space('shop', optionsOf(1, after)).by.code.equals(2));
+    const codes = { ...before };
+    const shop = space('shop', optionsOf(1, codes));
+    await db.set(shop(1), { city: 'Oslo' });
+    codes.Oslo = 2;
+    await db.count(shop.by.code.equals(2));
     expect(warnings).toEqual([expect.stringContaining('raise the version')]);
   }));

@@ -2,7 +2,6 @@
 import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { featurePrefix, space } from '../../../client/index.ts';
-import { sourceHashesOf } from '../../../client/keys/function-source.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { scenario, upTo } from '../queues/helpers.ts';
 import { run } from './programs.ts';
@@ -99,7 +98,9 @@ it('renames a field in two deployments without a failed call', () =>
     ];
     const programs = schemas.map((schema, i) => {
       const field = i < 2 ? 'assignee' : 'owner';
-      const migrations = i < 2 ? {} : { 3: { keepsIndexes: ['person'] } };
+      const migrations = Object.fromEntries(
+        [2, 3, 4].slice(0, i).map((version) => [version, { keepsIndexes: ['person'] }]),
+      );
       return {
         field,
         ticket: space('ticket', schema, { version: i + 1, migrations, by: { person: (t) => t[field] } }),
@@ -145,15 +146,6 @@ it('notices another threshold that no present row shows', () =>
     expect(await db.count(user(3, from40).by.old.equals(true))).toBe(1);
     await expect(db.count(user(1, from30).by.old.equals(true))).rejects.toMatchObject(notBuilt);
   }));
-
-it.each([
-  ["(user) => user.age > 1_000 && user.kind === 'a' // Why", 'e=>e.age>1e3&&e.kind==="a"'],
-  ['(t) => (t.open ? t.owner : undefined)', 't=>t.open?t.owner:void 0'],
-  ['function (row) { return [row.a, 0.5,]; }', 'a=>[a.a,.5]'],
-  ['({ email }) => email.toLowerCase()', '({email:e})=>e.toLowerCase()'],
-])('takes %s for the same source as %s', (written, built) => {
-  expect(sourceHashesOf(written)).toEqual(sourceHashesOf(built));
-});
 
 it('refuses a cursor of equal bounds for another value', () =>
   scenario(async ({ db }) => {

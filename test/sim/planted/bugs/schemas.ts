@@ -121,6 +121,11 @@ export const schemaBugs: readonly PlantedBug[] = [
     },
     { module: 'client/ranges/index-coverage.ts', find: '!isConfirmed($state, $defined)', replace: 'false' },
   ),
+  inModel('other-build-trusted', 'A build with another helper writes without comparing the rows.', {
+    module: 'client/schemas/builds/build-check.ts',
+    find: 'this.$recorded?.isCurrent === true',
+    replace: 'true',
+  }),
   inModel('records-not-restored', 'A restore brings back the rows, but not the version in force.', {
     module: 'client/backup/restore/cluster.ts',
     find: 'restoreSpaceRecords($cluster, $contents.spaceRecords)',

@@ -1,0 +1,164 @@
+/**
+ * Hashes an index function with all that it depends on: its helpers, the constants that they capture, and the schema's conversions
+ * of its fields. The hashes are stored, so a change of these rules makes every program count as another build.
+ */
+import { hash } from 'node:crypto';
+import { types } from 'node:util';
+import type { SourceHashes } from '../../formats/space-record.ts';
+import { conversionsIn } from './conversions.ts';
+import { builtInNameOf, isEnvironment, isStandardGlobal, scopesOf, sourceOf, type Variables } from './scopes.ts';
+import { Syntax, type Reference } from './syntax.ts';
+
+/** They bound the work for a function that reaches a large part of its program. */
+const functionsMax = 300;
+const valuesMax = 1_000_000;
+
+const hashOf = (parts: unknown[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 12);
+const textOf = (value: unknown): string => `${typeof value} ${String(value)}`;
+const isNative = (fn: unknown): boolean => typeof fn === 'function' && /\[native code\]\s*\}$/.test(sourceOf(fn));
+const isObject = (value: unknown): value is Variables => Object(value) === value;
+
+/** A program may define its spaces anew for each call. */
+const syntaxes = new Map<string, Syntax>();
+const syntaxesMax = 2_000;
+
+function syntaxOf(fn: unknown): Syntax {
+  const source = sourceOf(fn);
+  if (syntaxes.size === syntaxesMax) syntaxes.clear();
+  if (!syntaxes.has(source)) syntaxes.set(source, new Syntax(source));
+  return syntaxes.get(source) as Syntax;
+}
+
+class Description {
+  readonly code: unknown[] = [];
+  readonly literals: string[] = [];
+  readonly captured: string[] = [];
+  /** The captured values may differ between two runs of one program. */
+  hasState = false;
+  isPartial = false;
+  readonly #seen = new Map<unknown, number>();
+  #functions = 0;
+
+  add(value: unknown): void {
+    if (this.captured.length > valuesMax) throw new RangeError('The function captures too many values.');
+    if (!isObject(value) || types.isRegExp(value)) return void this.captured.push(textOf(value));
+    if (this.#seen.has(value)) return void this.captured.push(`again ${this.#seen.get(value)}`);
+    const isRoot = this.#seen.size === 0;
+    this.#seen.set(value, this.#seen.size);
+    const builtIn = isRoot ? undefined : builtInNameOf(value);
+    if (builtIn !== undefined) this.code.push(builtIn);
+    else if (types.isProxy(value) || isEnvironment(value)) this.isPartial = true;
+    else if (typeof value === 'function') this.#function(value);
+    else this.#object(value);
+  }
+
+  #function(fn: () => unknown): void {
+    if (++this.#functions > functionsMax) throw new RangeError('The function has too many helpers.');
+    if (isNative(fn) && /^\w+$/.test(fn.name)) return void this.code.push(`native ${fn.name}`);
+    const { tokens, ownName, mutates, isOpaque, usesThis } = syntaxOf(fn);
+    this.hasState ||= mutates;
+    this.isPartial ||= isOpaque;
+    let scopes: Variables[] | undefined;
+    for (const token of tokens) {
+      if (typeof token === 'string') this.code.push(token);
+      else if ('value' in token) {
+        this.code.push('literal');
+        this.literals.push(textOf(token.value));
+      } else if (token.name === ownName) this.#follow(fn, token);
+      else this.#variable(token, (scopes ??= scopesOf(fn) ?? []));
+    }
+    this.#properties(fn, Object.keys(fn));
+    const base: unknown = Object.getPrototypeOf(fn);
+    if (typeof base === 'function' && !isNative(base)) this.add(base);
+    if (usesThis) this.add(fn.prototype);
+  }
+
+  #variable(reference: Reference, scopes: Variables[]): void {
+    const { name, path } = reference;
+    const scope = scopes.find((each) => name in each) ?? scopes.at(-1);
+    if (scope === scopes.at(-1) && isStandardGlobal(name)) {
+      // Whether a function logs depends on settings that change no entry.
+      this.hasState ||= name === 'console';
+      this.code.push([name, ...path]);
+    } else if (scope === undefined) this.isPartial = true;
+    else this.#follow(scope[name], reference);
+  }
+
+  /** Only the property that is read counts, because a module or a configuration has many others. */
+  #follow(variable: unknown, { path, isCalled }: Reference): void {
+    let [value, steps] = [variable, 0];
+    for (; steps < path.length && isObject(value); steps++) {
+      const next = value[path[steps] as string];
+      const isMethod = isCalled && steps === path.length - 1 && typeof next === 'function';
+      if (isMethod && builtInNameOf(next) === undefined && (isNative(next) || syntaxOf(next).usesThis)) break;
+      value = next;
+    }
+    this.code.push(['captured', ...path.slice(steps)]);
+    this.add(value);
+  }
+
+  #object(value: object): void {
+    const tag = Object.prototype.toString.call(value).slice('[object '.length, -1);
+    const prototype = Object.getPrototypeOf(value) as object | null;
+    this.captured.push(tag);
+    if (types.isDate(value)) this.add(value.getTime());
+    else if (ArrayBuffer.isView(value))
+      this.add(hash('sha256', Buffer.from(value.buffer, value.byteOffset, value.byteLength)));
+    else if (tag.startsWith('Intl.') && 'resolvedOptions' in value)
+      this.add((value as Intl.Collator).resolvedOptions());
+    else if (tag !== 'TextEncoder') {
+      if (Array.isArray(value) || types.isMap(value) || types.isSet(value)) for (const each of value) this.add(each);
+      else if (tag === 'Object' || tag === 'Module') this.#properties(value, Reflect.ownKeys(value));
+      else this.isPartial = true;
+      if (prototype !== null && !(Object.hasOwn(prototype, 'constructor') && isNative(prototype.constructor))) {
+        this.hasState = true;
+        this.add(prototype);
+      }
+    }
+    this.captured.push('end');
+  }
+
+  #properties(object: object, names: readonly PropertyKey[]): void {
+    for (const name of names) {
+      const { get, value } = Object.getOwnPropertyDescriptor(object, name) as { get?: unknown; value?: unknown };
+      this.add(name);
+      this.add(get ?? value);
+    }
+  }
+}
+
+export function sourceHashesOf(fn: unknown, schema?: unknown): SourceHashes {
+  const description = new Description();
+  try {
+    description.add(fn);
+    for (const { path, how } of conversionsIn(schema, syntaxOf(fn).fields)) {
+      description.code.push(path);
+      if (typeof how === 'function') description.add(how);
+      else description.code.push(how);
+    }
+  } catch {
+    // A limit was reached, or a getter of the application has thrown.
+    description.isPartial = true;
+  }
+  const { code, literals, captured, hasState, isPartial } = description;
+  const [constants, state] = hasState || isPartial ? [[], captured] : [captured, []];
+  return {
+    code: hashOf(code),
+    constants: hashOf([literals, constants]),
+    state: hashOf(state),
+    ...(isPartial && { isPartial }),
+  };
+}
+
+export function combinedSource(sources: readonly SourceHashes[]): SourceHashes {
+  const of = (part: keyof SourceHashes): string => hashOf(sources.map((each) => each[part]));
+  const isPartial = sources.some((each) => each.isPartial);
+  return { code: of('code'), constants: of('constants'), state: of('state'), ...(isPartial && { isPartial }) };
+}
+
+export const isSameSource = (a: SourceHashes, b: SourceHashes): boolean =>
+  a.code === b.code && a.constants === b.constants && a.state === b.state;
+
+/** No compiler changes only a constant, so the program was edited. */
+export const isEditedSource = (a: SourceHashes, b: SourceHashes): boolean =>
+  a.code === b.code && a.isPartial === b.isPartial && a.constants !== b.constants;

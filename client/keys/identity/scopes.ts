@@ -1,0 +1,81 @@
+/** Asks the runtime for the variables that a function captures. The inspector's session is within the process, and opens no port. */
+import type * as Inspector from 'node:inspector';
+import Module from 'node:module';
+import type * as Vm from 'node:vm';
+
+export type Variables = Readonly<Record<string, unknown>>;
+
+/** An import would fail in a runtime that lacks the module. */
+const load = (name: string): unknown => Module.createRequire(process.execPath)(`node:${name}`);
+
+/** A function may have a `toString` of its own. */
+export const sourceOf = (fn: unknown): string => Function.prototype.toString.call(fn);
+
+const slotName = 'dtp-cluster inspected function';
+const slot = `globalThis[Symbol.for('${slotName}')]`;
+
+/** From the innermost scope to the global object. Undefined without V8's inspector, as on Bun or under the permission model. */
+export function scopesOf(fn: object): Variables[] | undefined {
+  try {
+    return inspectScopes(fn);
+  } catch {
+    return undefined;
+  }
+}
+
+function inspectScopes(fn: object): Variables[] | undefined {
+  const session = new (load('inspector') as typeof Inspector).Session();
+  // The inspector evaluates in the main context, and Jest runs this module in another.
+  const main = (load('vm') as typeof Vm).runInThisContext('globalThis') as object;
+  const exchange: { fn: object; scopes?: ArrayLike<{ object: Variables }> } = { fn };
+  // A session on its own thread answers synchronously.
+  const ask = <R>(method: string, parameters: object): R => {
+    let answer: unknown;
+    session.post(method, parameters, (_error, result) => (answer = result));
+    return answer as R;
+  };
+  session.connect();
+  try {
+    Reflect.set(main, Symbol.for(slotName), exchange);
+    const { objectId } = ask<Inspector.Runtime.EvaluateReturnType>('Runtime.evaluate', {
+      expression: `${slot}.fn`,
+    }).result;
+    const properties = ask<Inspector.Runtime.GetPropertiesReturnType>('Runtime.getProperties', {
+      objectId,
+      ownProperties: true,
+    });
+    ask('Runtime.callFunctionOn', {
+      objectId: properties.internalProperties?.find(({ name }) => name === '[[Scopes]]')?.value?.objectId,
+      functionDeclaration: `function () { ${slot}.scopes = this; }`,
+    });
+    return exchange.scopes && Array.from(exchange.scopes, ({ object }) => object);
+  } finally {
+    Reflect.deleteProperty(main, Symbol.for(slotName));
+    session.disconnect();
+  }
+}
+
+/** The globals of the language are not enumerable, unlike an application's. Settings are read through the two exceptions. */
+export function isStandardGlobal(name: string): boolean {
+  if (name === 'process' || name === 'globalThis') return false;
+  const isOfWeb = ['atob', 'btoa', 'structuredClone', 'crypto', 'Buffer'].includes(name);
+  return isOfWeb || Object.getOwnPropertyDescriptor(globalThis, name)?.enumerable === false;
+}
+
+/** Most of it differs between machines. */
+export const isEnvironment = (value: object): boolean => value === process.env;
+
+let builtIns: Map<unknown, string> | undefined;
+
+/** The name of a function or module of Node.js, whose source differs between releases. */
+export function builtInNameOf(value: object): string | undefined {
+  builtIns ??= new Map(
+    ['buffer', 'crypto', 'net', 'path', 'querystring', 'url', 'util', 'zlib'].flatMap((module) => [
+      [load(module), module] as const,
+      ...Object.entries(Object.getOwnPropertyDescriptors(load(module))).map(
+        ([name, each]) => [each.value as unknown, `${module}.${name}`] as const,
+      ),
+    ]),
+  );
+  return builtIns.get(value);
+}

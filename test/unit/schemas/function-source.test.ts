@@ -1,0 +1,74 @@
+/** What the hashes of an index function tell apart. */
+import { createHash } from 'node:crypto';
+import { runInNewContext } from 'node:vm';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { z as z3 } from 'zod/v3';
+import { isEditedSource, isSameSource, sourceHashesOf } from '../../../client/keys/identity/function-source.ts';
+
+const of = (program, k = 1) =>
+  sourceHashesOf(runInNewContext(`(createHash) => { ${program.replaceAll('K', k)}\n}`)(createHash));
+
+it.each([
+  ["return (user) => user.age > 1_000 && user.kind === 'a' // Why", 'return e=>e.age>1e3&&e.kind===`a`'],
+  ['return (t) => (t.open ? true : undefined)', 'return t=>t.open?!0:void 0'],
+  ['return function (row) { return [row.a, 0.5,]; }', 'return a=>[a.a,.5]'],
+  ['return ({ email }) => email.toLowerCase()', 'return({email:e})=>e.toLowerCase()'],
+  [
+    'function tidy(s) { return s.trim(); } return (u) => tidy(u.a)',
+    'const m={f:e=>e.trim(),x:1};return e=>(0,m.f)(e.a)',
+  ],
+])('takes %s for the same source as %s', (written, built) => expect(of(written)).toEqual(of(built)));
+
+it.each([
+  'const limit = K; return (u) => u.age > limit',
+  'const table = { Oslo: [K] }; return (s) => table[s.city]',
+  'const table = new Map([[1, new Date(K)]]); return (s) => table.get(s.city)',
+  'const cut = (s) => s.replace(/K/, ""), tidy = (s) => cut(s); return (u) => tidy(u.a)',
+  'const rules = { n: K, cut(s) { return s.slice(this.n); } }; return (u) => rules.cut(u.a)',
+  'const n = K; return (u) => { const all = []; all.push(u.a + n); return all; }',
+  'const n = K; return (u) => { { const n = 0; } return u.a + n; }',
+  'const config = { n: K }; return (u) => { const { n } = config; return u.a + n; }',
+  'const salt = Uint8Array.of(K); return (u) => createHash("sha256").update(salt).update(u.a).digest()',
+])('takes another K for an edit of %s', (program) => {
+  expect(of(program)).toEqual({ ...of(program), isPartial: undefined });
+  expect(isEditedSource(of(program, 1), of(program, 2))).toBe(true);
+});
+
+it.each([
+  'const config = { n: 1, port: K }; return (u) => u.a + config.n',
+  'const config = { n: 1, port: K }; return (u) => { const { n } = config; return u.a + n; }',
+  'const n = K, other = () => n; return (u) => u.all.map((n) => n + u.n)',
+])('ignores K in %s', (program) => expect(of(program, 1)).toEqual(of(program, 2)));
+
+it.each([
+  'const cache = new Map([[K, K]]); return (u) => cache.get(u.a) ?? cache.set(u.a, u.a).get(u.a)',
+  'const cache = { K: K }, via = (c, a) => (c[a] ??= a); return (u) => via(cache, u.a)',
+  'let calls = K; return (u) => (calls++, u.a)',
+])('takes another K for another build of %s', (program) => {
+  const [a, b] = [of(program, 1), of(program, 2)];
+  expect([isSameSource(a, b), isEditedSource(a, b)]).toEqual([false, false]);
+});
+
+it.each([
+  'return ((n, u) => u.a + n).bind(null, K)',
+  'return (u) => u.a + this.n',
+  'const rules = new (class { #n = K; add(a) { return a + this.#n; } })(); return (u) => rules.add(u.a)',
+])('knows that it cannot read all of %s', (program) => expect(of(program).isPartial).toBe(true));
+
+const cut = (n) => (text) => text.slice(n);
+it.each([
+  ['zod', z.object, z.string(), (text) => z.string().default(text), (n) => z.string().transform(cut(n))],
+  ['zod 3', z3.object, z3.string(), (text) => z3.string().default(text), (n) => z3.string().transform(cut(n))],
+])('includes what %s does to the indexed field, and to no other', (_, object, plain, withDefault, transformed) => {
+  const hashes = (city, note = plain) =>
+    sourceHashesOf((s) => s.at.city.trim(), object({ at: object({ city, note }) }));
+  for (const changed of [withDefault('a'), transformed(1)]) {
+    expect(hashes(changed)).not.toEqual(hashes(plain));
+    expect(hashes(changed).isPartial).toBeUndefined();
+    expect(hashes(plain, changed)).toEqual(hashes(plain));
+  }
+  expect(hashes(withDefault('a'))).toEqual(hashes(withDefault('b')));
+  expect(hashes(transformed(1))).toEqual(hashes(transformed(1)));
+  expect(hashes(transformed(1))).not.toEqual(hashes(transformed(2)));
+});
