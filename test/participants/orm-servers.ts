@@ -101,7 +101,10 @@ export function useOrms() {
           name === 'Prisma' ? prisma(plain, prismaClient) : plain,
         ];
       });
-      return earlier.transaction(async (tx) => work(await orm.on(await tx.join(joinable), adapters)));
+      return earlier.transaction(async (tx) => {
+        const sql = await tx.join(joinable);
+        return work(await orm.on(sql, adapters), sql);
+      });
     }
     return { ...orm, name, isolation: options.isolation, elsewhere, reset, ids, joined, joinedIn };
   }

@@ -160,8 +160,6 @@ function testSuspension(setUp) {
       'a.begin a.set a.defer pool.write a.commit',
     ])
       expect(await joined(program), `${program}`).toEqual(await run(orm.pool, program));
-    for (const overlap of ['pool.defer', 'a.defer b.begin b.look b.commit'])
-      expect(await joined(`a.begin a.set ${overlap} a.commit`)).toContain('cannot isolate them');
   });
 }
 

@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { steps, textOf } from './differential.ts';
 import { useOrms } from './orm-servers.ts';
+import { testOverlaps } from './overlaps.ts';
 
 const setUp = useOrms();
 const id = fc.constantFrom(10, 20, 30, 40, 50);
@@ -121,3 +122,6 @@ it('concurrent calls update their own rows of one table, and a shared one', asyn
   await Promise.all(Array.from({ length: 16 }, () => orm.joined(increment)));
   expect(await orm.elsewhere('SELECT n FROM counter')).toEqual([{ n: 16 }]);
 });
+
+testOverlaps(setUp, 'read committed', 100);
+testOverlaps(setUp, 'repeatable read');

@@ -5,7 +5,8 @@ import type { PoolConnection, QueryOptions } from 'mysql2/promise';
 import { DtpError } from '../../wire/errors.ts';
 import { lending, type Lender } from '../lender.ts';
 import { MysqlScopes, rowsIn, type MysqlBranch } from './scopes.ts';
-import { Savepoints, type Borrower } from '../nesting/savepoints.ts';
+import type { Borrower } from '../nesting/borrowers.ts';
+import { Savepoints } from '../nesting/savepoints.ts';
 import type { Guard } from '../sql-driver.ts';
 
 /** It has the type of a pool's connection, for libraries. It supports `query` and `execute`, also with callbacks, and escaping. */

@@ -75,6 +75,13 @@ export function selectRowsOf(statement: string): string | undefined {
     : `SELECT * FROM ${text.slice(...read)} WHERE ${text.slice(...condition)}`;
 }
 
+/** Whether a column of this type stores the SQL value without rounding or cutting it. */
+export function isStoredAsIs(value: string, type: string): boolean {
+  if (/^(?:tiny|small|medium|big)?int\b/.test(type)) return /^(?:-?\d+|'-?\d+')$/.test(value);
+  const length = type === 'uuid' ? 36 : Number(/^(?:char|varchar|varbinary)\((\d+)/.exec(type)?.[1]);
+  return /^'(?:[^'\\]|\\.)*'$/s.test(value) && value.length - 2 <= length;
+}
+
 /** Selects the tables and views with these names, in the current database and in `schemas`. Both are lists of literals. */
 export const selectTables = (names: string, schemas: string): string => `
   SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE FROM information_schema.TABLES

@@ -2,12 +2,22 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { PoolConnection, TypeCast } from 'mysql2/promise';
 import { hasSnapshot, type RowState } from '../nesting/fresh-reads.ts';
-import type { Definition, Effect } from '../nesting/indirect-use.ts';
-import { selectDefinitions, selectRowsOf, selectTables, takesSnapshot, withoutComments, withLocks } from './reads.ts';
+import { hasView, type Definition, type Effect } from '../nesting/indirect-use.ts';
+import {
+  inertText,
+  isStoredAsIs,
+  selectDefinitions,
+  selectRowsOf,
+  selectTables,
+  takesSnapshot,
+  withoutComments,
+  withLocks,
+} from './reads.ts';
 import type { SavepointHost, Scope, Statement } from '../nesting/host.ts';
 import type { WriteOrder } from '../nesting/overtaking-writes.ts';
 import type { OpenWrites, Query } from '../nesting/spare-reads.ts';
 import { isWriting, traitsOf } from '../nesting/statement-traits.ts';
+import { conflictCondition, insertIn, type KeyColumn } from '../nesting/upserts.ts';
 
 export interface MysqlBranch {
   /** The participant's option. */
@@ -38,6 +48,12 @@ async function bytesIn(connection: PoolConnection, { text, values }: Query, time
   const typeCast: TypeCast = (field) => field.buffer()?.toString('hex');
   const options = { sql: text, rowsAsArray: true, nestTables: false, typeCast, ...(timeout && { timeout }) };
   return (await connection.query(options, values as never))[0] as unknown[];
+}
+
+interface Locked {
+  readonly rows: readonly unknown[];
+  /** The statement selects by unique keys, and each has a row. */
+  readonly isByKey: boolean;
 }
 
 /** A larger table is not worth locking. */
@@ -137,52 +153,96 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
   }
 
   /** A write waits for every uncommitted row that it meets. Only below repeatable read can a scan or subquery pass one. */
-  async orderOf(write: Query, effects: readonly Effect[], open: OpenWrites | undefined): Promise<WriteOrder> {
-    const own = await this.#lockRowsOf(write);
-    if (own !== undefined && open !== undefined && (await this.#areOtherRows(own.rows, effects, open)))
+  async orderOf(
+    write: Query,
+    effects: readonly Effect[],
+    open: OpenWrites | undefined,
+    limitMs: number,
+  ): Promise<WriteOrder> {
+    const select = await this.#selectRowsOf(write, effects);
+    // Each row that the branch has written or locked would make another connection wait.
+    const probe =
+      select === undefined || hasView(effects)
+        ? undefined
+        : this.#onSpare({ text: `${select} NOWAIT` }, 'REPEATABLE READ', limitMs, 'WRITE');
+    const unlocked = await probe?.catch(() => undefined);
+    const own = await this.#lockRows(select, write);
+    if (own !== undefined && isDeepStrictEqual(own.rows, unlocked)) return 'disjoint';
+    if (own !== undefined && open !== undefined && (await this.#areOtherRows(own, effects, open)))
       return own.isByKey ? 'disjoint' : 'after';
     const waits = own?.isByKey === true || !/^update\b|\b(?:select|join|using)\b/.test(traitsOf(write.text).words);
     return waits || hasSnapshot(await this.isolation()) ? 'after' : 'unknown';
   }
 
   /** The server does not show who has written a row. But a unique key finds the row of an earlier statement again. */
-  async #areOtherRows(rows: readonly unknown[], effects: readonly Effect[], open: OpenWrites): Promise<boolean> {
+  async #areOtherRows({ rows, isByKey }: Locked, effects: readonly Effect[], open: OpenWrites): Promise<boolean> {
     const [direct, view] = effects.filter(({ isInCode }) => isInCode !== true);
     const usesTable = ({ tables }: Effect): boolean => tables?.some((table) => direct?.tables?.includes(table)) ?? true;
     if (view !== undefined || open.effects.some((each) => usesTable(each) && (each.kind === 'insert' || 'sql' in each)))
       return false;
     for (const query of open.queries.filter(({ text }) => usesTable(traitsOf(text)))) {
-      const other = await this.#lockRowsOf(query);
-      if (other?.isByKey !== true || rows.some((row) => isDeepStrictEqual(row, other.rows[0]))) return false;
+      // A row that exists was not deleted.
+      if (isByKey && traitsOf(query.text).words.startsWith('delete')) continue;
+      const other = await this.#lockRows(await this.#selectRowsOf(query, open.effects), query);
+      if (other?.isByKey !== true) return false;
+      if (rows.some((row) => other.rows.some((each) => isDeepStrictEqual(row, each)))) return false;
     }
     return true;
   }
 
-  async #lockRowsOf({ text, values }: Query): Promise<{ rows: unknown[]; isByKey: boolean } | undefined> {
-    const select = selectRowsOf(this.#connection.format(text, values as never));
-    if (select === undefined) return undefined;
-    const locking = `${select} LIMIT ${comparedRowsMax + 1} FOR UPDATE`;
-    const rows = await bytesIn(this.#connection, { text: locking });
-    if (rows.length !== 1) return rows.length > comparedRowsMax ? undefined : { rows, isByKey: false };
-    const plan = await rowsIn(this.#connection, `EXPLAIN FORMAT=JSON ${locking}`);
-    return {
-      rows,
-      isByKey:
-        plan
-          .join()
-          .match(/(?<="access_type": ")\w+/g)
-          ?.join() === 'const',
-    };
+  /** A query that locks the existing rows of the statement. */
+  async #selectRowsOf({ text, values }: Query, effects: readonly Effect[]): Promise<string | undefined> {
+    const statement = this.#connection.format(text, values as never);
+    const select = selectRowsOf(statement) ?? (await this.#selectConflicts(statement, effects));
+    return select && `${select} LIMIT ${comparedRowsMax + 1} FOR UPDATE`;
   }
 
-  async #onSpare(query: Query, level: string, limitMs: number): Promise<unknown> {
+  async #selectConflicts(statement: string, effects: readonly Effect[]): Promise<string | undefined> {
+    const connection = this.#connection;
+    const insert = insertIn(statement, inertText);
+    // A trigger can change the key.
+    const isIndirect = effects.some(({ sql, isCascade }) => sql !== undefined && isCascade !== true);
+    if (insert === undefined || isIndirect || /\bselect\b/i.test(statement.replaceAll(inertText, ' ')))
+      return undefined;
+    const all = await rowsIn(connection, `SHOW COLUMNS FROM ${insert.table}`);
+    const columns = all.filter((column) => !column[5]?.includes('INVISIBLE'));
+    const keys = new Map<unknown, KeyColumn[]>();
+    for (const [, , key, , name = '', , , prefix] of await rowsIn(
+      connection,
+      `SHOW INDEX FROM ${insert.table} WHERE NOT Non_unique`,
+    )) {
+      const position = columns.findIndex(([each]) => each === name);
+      const [, type = '', , , , extra] = columns[position] ?? [];
+      const equals = (value: string): string | undefined =>
+        !prefix && isStoredAsIs(value, type) ? `${connection.escapeId(name)} = ${value}` : undefined;
+      keys.set(key, [
+        ...(keys.get(key) ?? []),
+        { name: String(name), position, isGenerated: extra === 'auto_increment', equals },
+      ]);
+    }
+    const condition = conflictCondition(insert, [...keys.values()]);
+    return condition && `SELECT * FROM ${insert.table} WHERE ${condition}`;
+  }
+
+  async #lockRows(select: string | undefined, { text, values }: Query): Promise<Locked | undefined> {
+    if (select === undefined) return undefined;
+    const rows = await bytesIn(this.#connection, { text: select });
+    if (rows.length > comparedRowsMax) return undefined;
+    const insert = insertIn(this.#connection.format(text, values as never), inertText);
+    const isComplete = rows.length === (insert?.rows.length ?? 1);
+    if (insert !== undefined || !isComplete) return { rows, isByKey: isComplete };
+    const plan = (await rowsIn(this.#connection, `EXPLAIN FORMAT=JSON ${select}`)).join();
+    return { rows, isByKey: plan.match(/(?<="access_type": ")\w+/g)?.join() === 'const' };
+  }
+
+  async #onSpare(query: Query, level: string, limitMs: number, mode: 'ONLY' | 'WRITE' = 'ONLY'): Promise<unknown[]> {
     const spare = await this.#branch.spare();
     try {
       await spare.query(
         "SET @dtp_spare_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = IF(VERSION() LIKE '%MariaDB%', 0, 1)",
       );
       await spare.query(`SET TRANSACTION ISOLATION LEVEL ${level}`);
-      await spare.query('START TRANSACTION READ ONLY');
+      await spare.query(`START TRANSACTION READ ${mode}`);
       const rows = await bytesIn(spare, query, limitMs);
       await spare.query('ROLLBACK');
       await spare.query('SET innodb_lock_wait_timeout = @dtp_spare_wait');

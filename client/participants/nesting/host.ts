@@ -7,6 +7,9 @@ import type { LockHost } from './session-locks.ts';
 /** PostgreSQL's error for every statement after a failed one. */
 export const transactionFailed = '25P02';
 
+export const overlapAdvice =
+  'Run them one after another, and inside a transaction use only the object that its callback receives.';
+
 export interface Statement<Result> {
   readonly text: string;
   readonly values?: unknown;
@@ -22,8 +25,6 @@ export interface ScopeSettings {
   readonly hasSettings: boolean;
   /** The earlier values are in effect. */
   readonly isSuspended: boolean;
-  /** Without them, its statements might select other rows. */
-  readonly affectsPlans: boolean;
   /** The source of a function or trigger that it has run. */
   noteCode(sql: string): void;
   setSuspended(isSuspended: boolean): Promise<void>;
@@ -53,8 +54,8 @@ export interface SavepointHost<Result> extends SnapshotHost, LockHost, WriteHost
   trySetIsolation(level: string): Promise<void>;
   /** For a nested transaction of an ORM, if the server has local settings. */
   localSettings?(): LocalSettings;
-  /** Other than those of foreign and unique keys. */
-  hasDeferredTriggers?(tables: readonly string[]): Promise<boolean>;
+  /** Sends a statement while a nested transaction is open. `scope` is that of its own outermost one. */
+  sendAs?<T>(scope: Scope | undefined, text: string, send: () => Promise<T>): Promise<T>;
   open(savepoint: string, isReadOnly: boolean): Promise<Scope>;
   /** What the driver returns for this command. */
   resultOf(command: string): Result;

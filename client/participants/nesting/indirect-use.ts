@@ -19,6 +19,9 @@ export interface Effect extends Traits {
   readonly sql?: string | null;
 }
 
+export const hasView = (effects: readonly Effect[]): boolean =>
+  effects.some(({ sql, isInCode }) => sql !== undefined && isInCode !== true);
+
 /** With those of functions and schemas. */
 const namesIn = ({ tables, words }: Traits): string[] => [
   ...(tables ?? []),

@@ -14,8 +14,10 @@ export type WriteOrder = 'disjoint' | 'after' | 'unknown';
 export interface WriteHost extends SpareHost {
   /** `open` has the writes and locking reads of the open transaction, unless some of its rows cannot be found. */
   orderOf(write: Query, effects: readonly Effect[], open: OpenWrites | undefined, limitMs: number): Promise<WriteOrder>;
-  /** Notes which rows the write creates. `isVisible`: it is in no transaction, and keeps no uncommitted value. */
-  sendOvertaking?<T>(send: () => Promise<T>, isVisible: boolean): Promise<T>;
+  /** Notes which rows the write creates. Others may use them after the transactions `within` have ended, and never without that list. */
+  sendOvertaking?<T>(send: () => Promise<T>, within: Query['within']): Promise<T>;
+  /** What a later check needs to give the statement the meaning that it has at this moment. */
+  contextOf?(text: string): Promise<unknown>;
   /** Writes use current rows at every isolation level. */
   readonly writesIgnoreSnapshot: boolean;
 }
@@ -53,11 +55,16 @@ export class OvertakingWrites {
     if (effects.some(({ tables }) => tables === null) || overlap(wanted.filter(isCodeWithRows), effects))
       return 'unknown';
     const queries = [...open.writes, ...open.locks];
-    const isComplete =
-      queries.length < writesMax &&
-      open.scope?.settings?.affectsPlans !== true &&
-      !overlap(effects.filter(isCodeWithRows), wanted);
+    const isComplete = queries.length < writesMax && !overlap(effects.filter(isCodeWithRows), wanted);
     return this.#host.orderOf(write, wanted, isComplete ? { queries, effects } : undefined, checkLimitMs(this.#guard));
+  }
+
+  /** Whether a query, with or without locks, uses no row that the open transactions have written or locked. */
+  async isDisjoint(query: Sent, open: readonly OpenWork[]): Promise<boolean> {
+    const { kind, tables } = query.traits;
+    if ((kind !== 'read' && kind !== 'lock') || tables === null) return false;
+    for (const each of open) if ((await this.orderOf(query, each)) !== 'disjoint') return false;
+    return true;
   }
 
   /** Whether a write that has run could as well have preceded the open transaction. */

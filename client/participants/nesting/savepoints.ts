@@ -6,17 +6,25 @@
  * its borrower. The transaction object of an ORM is one borrower, whose nested transactions are the ORM's own: see orms/nesting.ts.
  */
 import assert from 'node:assert';
+import { callOf, ownOf, type Borrower, type Call, type Modes, type Nested } from './borrowers.ts';
 import { FreshReads, hasSnapshot } from './fresh-reads.ts';
-import { transactionFailed, type SavepointHost, type Scope, type Statement } from './host.ts';
+import { overlapAdvice, transactionFailed, type SavepointHost, type Statement } from './host.ts';
 import { isRowWrite, OvertakingWrites } from './overtaking-writes.ts';
 import { IndirectUse, shapeOf } from './indirect-use.ts';
 import type { OrmNested } from '../lender.ts';
 import { enclosingLevels, OrmNesting, runInLevel, untrack, type Level } from '../orms/nesting.ts';
 import { SessionLocks } from './session-locks.ts';
-import { SpareReads, writesMax, type OpenWork, type Sent } from './spare-reads.ts';
+import { SpareReads, writesMax, type Sent } from './spare-reads.ts';
 import type { Guard } from '../sql-driver.ts';
 import { conflicts, harmless, isSavepointCommand, isUnaffected, isWriting } from './statement-traits.ts';
-import { isLocalSetting, takesLock, traitsOf, withoutAssumedTables, type Traits } from './statement-traits.ts';
+import {
+  isLocalSetting,
+  leavesNothing,
+  takesLock,
+  traitsOf,
+  withoutAssumedTables,
+  type Traits,
+} from './statement-traits.ts';
 import { StatementTurns, type Access } from './statement-turns.ts';
 import { commitBeside, hasSettings, imposesModes, isSuspended, noteIndirectSettings } from './suspension.ts';
 import { resume, statementsIn, suspend, unlessAborted } from './suspension.ts';
@@ -27,68 +35,8 @@ const commandPattern = new RegExp(
   `^(begin|start|set(?= transaction)|commit|end|rollback|abort)(?: work| transaction)?${modes}$`,
 );
 
-interface Modes {
-  level?: string | undefined;
-  isReadOnly?: boolean | undefined;
-}
-
-export interface Borrower {
-  /** The transactions that its lender had open when it was borrowed. They include its statements. */
-  readonly within: readonly Nested[];
-  /** Its open transactions, the outermost first. */
-  readonly open: Nested[];
-  /** From a SET TRANSACTION outside a nested transaction. */
-  modes: Modes;
-  /** Its COMMIT has failed and rolled back. Some ORMs send ROLLBACK then. */
-  hasFailedCommit?: boolean;
-}
-
-interface Nested extends Modes, OpenWork {
-  /** From its first statement on. */
-  scope?: Scope;
-  isOpen: boolean;
-  /** A rollback would undo the work of others. */
-  isMixed: boolean;
-  /** The branch's snapshot is older than this transaction. */
-  hasOldSnapshot?: boolean;
-  /** Writes before it are guarded by a session lock. */
-  followsGuardedWrite?: boolean;
-  /** From the first statement that has overtaken it: the writes of those that its own snapshot would not show. */
-  hidden?: Sent[];
-  /** From the first write to its tables that has overtaken it: the statements that count as following its commit, by shape. */
-  later?: Map<string, Traits>;
-}
-
-/** A statement with what is known about its origin. */
-interface Call<Result> {
-  readonly borrower: Borrower;
-  readonly statement: Statement<Result>;
-  readonly enclosing: ReadonlySet<Level>;
-  readonly traits: () => Traits;
-  /** The number of statements that had been sent when a spare connection gave the same result. */
-  agreedAt?: number;
-  /** It did not. Comparing again would delay the nested transaction at each of its pauses. */
-  hasDiffered?: boolean;
-  /** It has waited in vain, and no other statement can run. */
-  isOverdue?: boolean;
-}
-
-function callOf<Result>(borrower: Borrower, statement: Statement<Result>, enclosing: ReadonlySet<Level>): Call<Result> {
-  const { text, isOfOrm } = statement;
-  let known: Traits | undefined;
-  const traits = (): Traits => (known ??= isOfOrm && isSavepointCommand(text) ? harmless : traitsOf(text));
-  return { borrower, statement, enclosing, traits };
-}
-
-/** A loop may fill one array again for each statement. */
-function sentOf({ statement: { text, values }, traits }: Call<unknown>): Sent {
-  return { text, values: Array.isArray(values) ? values.slice() : values, traits: traits() };
-}
-
 const overlapProblem =
   'a statement overlaps with a nested transaction that stays open, and one connection cannot isolate them.';
-const overlapAdvice =
-  'Run them one after another, and inside a transaction use only the object that its callback receives.';
 
 export class Savepoints<Result> {
   /** The joined connection itself. */
@@ -275,14 +223,12 @@ export class Savepoints<Result> {
     if (!keepsOrder || (await meets(own.flatMap(({ later }) => [...(later?.values() ?? [])]))))
       throw this.#refuseOverlap();
     if (!(await meets(hidden.map((each) => each.traits)))) return;
-    const canCheck = !own.some(({ scope }) => scope?.settings?.affectsPlans);
-    if (!canCheck || !(await this.#writes.isUnaffected(sentOf(call), hidden))) throw this.#refuseOverlap();
+    if (!(await this.#writes.isUnaffected(await this.#record(call), hidden))) throw this.#refuseOverlap();
   }
 
   async #noteBeside(call: Call<Result>, others: readonly Nested[]): Promise<void> {
     const traits = call.traits();
     if (isRowWrite(traits)) await this.#indirect.load([traits, ...statementsIn(others)]);
-    if (others.some(hasSettings)) await this.#refuseDeferredTriggers(call, others);
     const effects = this.#indirect.known([traits]);
     const isReading = effects?.every(({ kind, tables }) => kind === 'read' || tables?.length === 0) === true;
     for (const nested of others) {
@@ -290,7 +236,7 @@ export class Savepoints<Result> {
       const access = this.#accessBeside(nested, traits);
       nested.isMixed ||= !isReading;
       if (access === 'conflicting' && isRowWrite(traits)) {
-        const order = await this.#writes.orderOf(sentOf(call), nested);
+        const order = await this.#writes.orderOf(await this.#record(call), nested);
         if (order === 'unknown') throw this.#refuseOverlap();
         nested.later ??= new Map();
         if (order === 'after') nested.later.set(shapeOf(traits), traits);
@@ -299,17 +245,14 @@ export class Savepoints<Result> {
       if (access !== 'overtaking' && nested.later === undefined) continue;
       nested.hidden ??= [];
       const hasRead = [...statements.values()].some(({ words }) => this.#host.takesSnapshot(words));
-      if (!isReading && hasRead && hasSnapshot(level)) nested.hidden.push(sentOf(call));
+      if (!isReading && hasRead && hasSnapshot(level)) nested.hidden.push(await this.#record(call));
     }
   }
 
-  /** The server runs all pending triggers at once, with the settings of that moment. The start of a transaction does that too. */
-  async #refuseDeferredTriggers({ borrower, traits }: Call<Result>, others: readonly Nested[]): Promise<void> {
-    const effects = await this.#indirect.load([traits(), ...statementsIn(borrower.open.length > 0 ? others : [])]);
-    const written = effects.flatMap(({ kind, tables }) =>
-      kind === 'insert' || kind === 'write' ? (tables ?? []) : [],
-    );
-    if (written.length > 0 && (await this.#host.hasDeferredTriggers?.(written))) throw this.#refuseOverlap();
+  /** A loop may fill one array again for each statement. */
+  async #record({ borrower, statement: { text, values }, traits }: Call<Result>): Promise<Sent> {
+    const [within, context] = [ownOf(borrower), await this.#host.contextOf?.(text)];
+    return { text, values: Array.isArray(values) ? values.slice() : values, traits: traits(), within, context };
   }
 
   /** After a failure the statement counts as conflicting. */
@@ -325,14 +268,16 @@ export class Savepoints<Result> {
       await this.#indirect.load([traits(), ...statementsIn(this.#started)]);
       noteIndirectSettings(this.#started, this.#indirect);
       if (!this.#maySuspend(call)) return;
-      const withSettings = this.#othersOf(borrower).filter(hasSettings);
-      await suspend(withSettings);
+      const [own, others] = [ownOf(borrower), this.#othersOf(borrower)];
+      await suspend(others.filter(hasSettings));
       call.isOverdue = isFinal;
-      const isAlone = [...borrower.within, ...borrower.open].every(({ isOpen }) => !isOpen);
-      if (!isAlone || call.hasDiffered === true) return;
-      if (withSettings.length === 0 && this.#accessOfCall(call) !== 'conflicting') return;
-      call.hasDiffered = !(await this.#spare.agree(statement, traits(), this.#started));
-      if (!call.hasDiffered) call.agreedAt = this.#sent;
+      if (!others.some(hasSettings) && this.#accessOfCall(call) !== 'conflicting') return;
+      call.hasDiffered ||= own.length > 0 || !(await this.#spare.agree(statement, traits(), this.#started));
+      // Waiting keeps the order, so a lock or a new transaction overtakes only as a last resort.
+      const isDue = (isFinal || own.at(-1)?.scope !== undefined) && this.#orms.accessOf(call.enclosing) === 'free';
+      const mayCheck = isDue && !own.some(isSuspended) && !others.some(imposesModes);
+      if (!call.hasDiffered || (mayCheck && (await this.#writes.isDisjoint(await this.#record(call), others))))
+        call.agreedAt = this.#sent;
     } catch (error) {
       // In PostgreSQL, the failure has aborted the savepoints, unless they were aborted already.
       if ((error as { code?: unknown }).code === transactionFailed) return;
@@ -371,7 +316,7 @@ export class Savepoints<Result> {
 
   async #send(call: Call<Result>): Promise<Result> {
     const { borrower, statement, enclosing, traits } = call;
-    const own = [...borrower.within.filter(({ isOpen }) => isOpen), ...borrower.open];
+    const own = ownOf(borrower);
     const [innermost, others] = [own.at(-1), this.#othersOf(borrower)];
     const isNested = innermost !== undefined || this.#orms.innermost !== undefined;
     borrower.hasFailedCommit = false;
@@ -400,17 +345,24 @@ export class Savepoints<Result> {
       await this.#orms.innermost?.settings?.prepareFor(statement);
       this.#reads.note(text);
       this.#spare.note(statement.text, outermost);
-      const sendText = (): Promise<Result> => statement.send(text);
+      const sendText = (): Promise<Result> =>
+        (this.#started.length > 0
+          ? this.#host.sendAs?.(outermost?.scope, text, () => statement.send(text))
+          : undefined) ?? statement.send(text);
       const overtakes = others.some(({ hidden }) => hidden !== undefined) && isRowWrite(traits());
-      const isVisible = !isNested && !(overtakes && /\bdo\s+update\b/.test(traits().words));
+      const keepsUncommitted = others.some(({ later }) => later?.size) && /\bdo\s+update\b/.test(traits().words);
+      const within = keepsUncommitted || this.#orms.innermost !== undefined ? undefined : own;
       const send = (): Promise<Result> =>
-        (overtakes ? this.#host.sendOvertaking?.(sendText, isVisible) : undefined) ?? sendText();
+        (overtakes ? this.#host.sendOvertaking?.(sendText, within) : undefined) ?? sendText();
       // On a pool too, a transaction that releases a lock has not committed its own writes.
       const place = { isNested, mayRelease: outermost?.followsGuardedWrite === false };
       const result = await (statement.isOfOrm ? send() : this.#locks.around(statement, traits, place, send));
       for (const other of overtakes && this.#level === 'serializable' ? others : [])
-        if (other.later?.size === 0 && !(await this.#writes.mayPrecede(sentOf(call), other)))
+        if (other.later?.size === 0 && !(await this.#writes.mayPrecede(await this.#record(call), other)))
           other.later.set(shapeOf(traits()), traits());
+      // To be serializable, its whole transaction must follow the other.
+      for (const { later } of this.#level === 'serializable' ? others : [])
+        for (const each of later?.size ? statementsIn(own) : []) later?.set(shapeOf(each), each);
       return result;
     } catch (error) {
       this.#host.onError?.(statement.text, error);
@@ -435,8 +387,8 @@ export class Savepoints<Result> {
     const isWrite = traits.kind === 'write' && !isSavepointCommand(traits.words) && !isLocalSetting(traits);
     const isQuery = traits.kind === 'read' || traits.kind === 'lock';
     const locksRows = this.#level === 'serializable' ? isQuery : takesLock(traits) && traits.tables !== null;
-    if (isWrite && nested.writes.length < writesMax) nested.writes.push(sentOf(call));
-    if (locksRows && nested.locks.length < writesMax) nested.locks.push(sentOf(call));
+    if (isWrite && nested.writes.length < writesMax) nested.writes.push(await this.#record(call));
+    if (locksRows && nested.locks.length < writesMax) nested.locks.push(await this.#record(call));
   }
 
   async #end(borrower: Borrower, commits: boolean, statement: Statement<Result>): Promise<Result> {
@@ -468,8 +420,12 @@ export class Savepoints<Result> {
       if (nested.isMixed || !isLast) throw this.#refuseRollback();
       await scope?.rollBack();
     };
+    // With nothing of its own to undo, it can end without undoing the work of others.
+    const keepsOthers = !commits && scope !== undefined && (nested.isMixed || !isLast) && borrower.open.length === 0;
+    const effects = keepsOthers ? await this.#indirect.load(statementsIn([nested])).catch(() => undefined) : undefined;
     try {
-      if (commits && (await commit())) return this.#host.resultOf('commit');
+      if ((commits || effects?.every(leavesNothing)) && (await commit()))
+        return this.#host.resultOf(commits ? 'commit' : 'rollback');
     } catch (error) {
       borrower.hasFailedCommit = true;
       await rollBack();

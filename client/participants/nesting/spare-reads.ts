@@ -11,6 +11,10 @@ import { traitsOf, withoutAssumedTables, takesLock, type Traits } from './statem
 export interface Query {
   readonly text: string;
   readonly values?: unknown;
+  /** The nested transactions to which it belongs. */
+  readonly within?: readonly { readonly isOpen: boolean }[] | undefined;
+  /** From `contextOf`, when it was sent. */
+  readonly context?: unknown;
 }
 
 export interface Sent extends Query {
@@ -41,7 +45,6 @@ export interface OpenWork {
   readonly writes: Sent[];
   /** The same for queries that lock rows. At serializable, all queries do. */
   readonly locks: Sent[];
-  readonly scope?: { readonly settings?: { readonly affectsPlans: boolean } };
 }
 
 export const writesMax = 100;
@@ -110,13 +113,15 @@ export class SpareReads {
   ): Promise<boolean> {
     if (this.#host.isUntouched === undefined || reads.some((each) => each.kind !== 'read' || setting.test(each.words)))
       return false;
-    if (open.some((each) => each.writes.length > 0 && each.scope?.settings?.affectsPlans === true)) return false;
     const writes = open.flatMap((each) => each.writes);
     const done = await this.#indirect.load(
       open.flatMap(({ statements }) => [...statements.values()].map(withoutAssumedTables)),
     );
     if (writes.length >= writesMax || done.some((each) => each.isInCode === true && mayAffect(each, tables)))
       return false;
-    return this.#host.isUntouched(query, reads, { queries: writes, effects: done }, checkLimitMs(this.#guard));
+    const affected = reads.filter(
+      (read) => read.isInCode !== true || done.some((each) => mayAffect(each, new Set(read.tables))),
+    );
+    return this.#host.isUntouched(query, affected, { queries: writes, effects: done }, checkLimitMs(this.#guard));
   }
 }

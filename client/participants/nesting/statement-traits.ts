@@ -27,7 +27,9 @@ export const isSavepointCommand = (text: string): boolean =>
   /^\s*(?:savepoint|release|rollback\s+to)\s[^;]*[\s;]*$/i.test(text);
 
 export const isLocalSetting = ({ words }: Traits): boolean =>
-  /^(?:(?:set\s+local\s[^;]*|select\s+set_config\s*\([^;()]*,\s*true\s*\)\s*)(?:;\s*|$))+$/.test(words);
+  /^(?:(?:set\s+(?:local\s[^;]*|transaction\s+read\s+only\s*)|select\s+set_config\s*\([^;()]*,\s*true\s*\)\s*)(?:;\s*|$))+$/.test(
+    words,
+  );
 
 export const isWriting = ({ words }: Traits): boolean => /^(?:insert|update|delete|replace|merge|call)\b/.test(words);
 
@@ -51,6 +53,12 @@ export function traitsOf(text: string): Traits {
 /** Whether the statement takes row locks or a named lock without writing. */
 export function takesLock({ kind, tables, words }: Traits): boolean {
   return kind === 'lock' && (tables !== null || namedLock.test(words));
+}
+
+/** Whether a rollback would undo nothing that a commit keeps. Some functions of the server notify, or write without naming a table. */
+export function leavesNothing(traits: Traits): boolean {
+  const isQuery = (traits.kind === 'read' || traits.kind === 'lock') && traits.tables !== null;
+  return isLocalSetting(traits) || (isQuery && !/\b(?:pg_\w+|lo_\w+|lowrite|set_config)\s*\(/.test(traits.words));
 }
 
 /** Whether another connection that runs `other` might be blocked by a transaction that has run `own`, or be isolated from it. */

@@ -5,7 +5,8 @@ import { lending, type Lender } from '../lender.ts';
 import { PostgresScopes, type ScopeOptions } from './scopes.ts';
 import { withoutOwnResult } from './start.ts';
 import { loneCommandIn, transactionCommandIn } from './statements.ts';
-import { Savepoints, type Borrower } from '../nesting/savepoints.ts';
+import type { Borrower } from '../nesting/borrowers.ts';
+import { Savepoints } from '../nesting/savepoints.ts';
 import type { Guard } from '../sql-driver.ts';
 
 /** It has the type of a pool's client so that libraries accept it. It supports `query` and the two escape methods. */

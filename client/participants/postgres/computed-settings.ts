@@ -5,7 +5,7 @@
  */
 import type pg from 'pg';
 import { IndirectUse, type Definition } from '../nesting/indirect-use.ts';
-import { settingsOfCode, settingsReadBy } from './settings.ts';
+import { settingsOfCode, settingsReadBy, type FoundSettings } from './settings.ts';
 import type { Guard } from '../sql-driver.ts';
 import { traitsOf } from '../nesting/statement-traits.ts';
 
@@ -52,17 +52,21 @@ export class ComputedSettings {
     return (this.#restored = [...listed, 'role', 'session_authorization', ...this.#read]);
   }
 
-  /** Throws if the statement might read a setting that should have ended. */
-  async check(text: string, values: unknown): Promise<void> {
+  /** With those that its functions, triggers, defaults and policies read. */
+  async readBy(text: string, values?: unknown): Promise<FoundSettings> {
     const found = [
       settingsReadBy(text, values),
       ...(await this.#codeBehind(text)).map((code) => settingsReadBy(code, [])),
     ];
-    if (found.some(({ hasUnknown }) => hasUnknown)) throw this.#guard.refuse(problem, advice);
+    return { names: found.flatMap(({ names }) => names), hasUnknown: found.some(({ hasUnknown }) => hasUnknown) };
+  }
+
+  /** Throws if the statement might read a setting that should have ended. */
+  async check(text: string, values: unknown): Promise<void> {
+    const { names, hasUnknown } = await this.readBy(text, values);
+    if (hasUnknown) throw this.#guard.refuse(problem, advice);
     // The name of an application's setting has a dot.
-    const missed = found
-      .flatMap(({ names }) => names)
-      .filter((name) => name.includes('.') && !this.#restored?.includes(name));
+    const missed = names.filter((name) => name.includes('.') && !this.#restored?.includes(name));
     if (missed.length === 0) return;
     for (const name of missed) if (this.#read.size < readNamesMax) this.#read.add(name);
     this.#guard.retryAtFirst?.(problem, advice);

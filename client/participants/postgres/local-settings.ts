@@ -21,6 +21,8 @@ export interface SettingsHost {
   readonly client: pg.PoolClient;
   awaitsSnapshot(): boolean;
   setters(): Promise<Setters>;
+  /** A setting may change that decides which rows a text selects. */
+  beforeContextChange(): Promise<void>;
   readonly computed: ComputedSettings;
 }
 
@@ -61,7 +63,6 @@ export async function readSetters(client: pg.PoolClient, owner: object): Promise
 export class PostgresLocalSettings implements LocalSettings, ScopeSettings {
   hasSettings = false;
   isSuspended = false;
-  affectsPlans = false;
   readonly #host: SettingsHost;
   /** For each setting that it may have changed, the statement that restores it. While suspended, that is its own value. */
   readonly #restores = new Map<string, string>();
@@ -78,7 +79,6 @@ export class PostgresLocalSettings implements LocalSettings, ScopeSettings {
     const calls = setters?.functions.size ? (traitsOf(text).words.match(/\b\w+(?=\s*\()/g) ?? []) : [];
     const { computed } = this.#host;
     this.hasSettings ||= hasUnknown || names.length > 0 || calls.some((name) => setters?.functions.has(name));
-    this.affectsPlans ||= names.some(affectsPlans);
     this.#hasUnknown ||= hasUnknown || (setters?.hasUnknown === true && (await computed.areMadeBy(text)));
     const possible = [
       ...names,
@@ -86,6 +86,7 @@ export class PostgresLocalSettings implements LocalSettings, ScopeSettings {
       ...(this.#hasUnknown && isQuery ? await computed.namesToRestore() : []),
     ];
     const fresh = [...new Set(possible)].filter((name) => !this.#restores.has(name));
+    if (fresh.some(affectsPlans)) await this.#host.beforeContextChange();
     if (!isQuery && this.#host.awaitsSnapshot()) for (const name of fresh) await this.#saveWithoutQuery(name);
     else if (fresh.length > 0) await this.#save(fresh);
   }
@@ -101,7 +102,6 @@ export class PostgresLocalSettings implements LocalSettings, ScopeSettings {
     for (const names of isSuspended ? this.#groups() : this.#groups().reverse()) {
       const restores = names.map((name) => this.#restores.get(name));
       await this.#save(names);
-      this.affectsPlans ||= names.some((name, i) => affectsPlans(name) && restores[i] !== this.#restores.get(name));
       await this.#host.client.query(restores.join('; '));
     }
     this.isSuspended = isSuspended;

@@ -2,6 +2,7 @@
 import type pg from 'pg';
 import { statementsOf } from './statements.ts';
 import type { Query } from '../nesting/spare-reads.ts';
+import { conflictCondition, insertIn, type KeyColumn } from '../nesting/upserts.ts';
 
 /** The rows of `table` that meet `condition`, in which the table is called `alias`. All three are SQL. */
 export interface Scan {
@@ -23,6 +24,31 @@ const textBound = / (?:>=|<) '.*'::(?:text|bpchar|name)\)$/s;
 /** Depending on `extra_float_digits`, the plan shows it rounded. */
 const float = /'::(?:real|double precision)/;
 const quote = (identifier = ''): string => `"${identifier.replaceAll('"', '""')}"`;
+
+const inertText = /'[^']*'|"[^"]*"|\/\*.*?\*\/|--[^\n]*/gs;
+/** Escapes, dollar quotes and nested comments. */
+const unusualText = /\\|\$(?!\d)|\/\*(?:(?!\*\/).)*\/\*/s;
+const literal = /^(?:\$\d+|-?[\d.]+|(?:'[^']*')+|true|false)(?:::\w+)?$/i;
+/** The columns of each unique index, except those whose inserted value does not tell which rows conflict. */
+const selectKeys = `
+  SELECT (SELECT coalesce(json_agg(json_build_array(attname, format_type(atttypid, atttypmod),
+      (SELECT count(*) FROM pg_catalog.pg_attribute b WHERE b.attrelid = indrelid AND b.attnum BETWEEN 1 AND a.attnum - 1
+        AND NOT b.attisdropped),
+      attidentity <> '' OR concat(pg_get_expr(adbin, adrelid)) ~ '^(nextval|gen_random_uuid|uuid_generate_v4)[(]')), '[]')
+    FROM generate_series(0, indnkeyatts - 1) AS k JOIN pg_catalog.pg_attribute a ON attrelid = indrelid AND attnum = indkey[k]
+      LEFT JOIN pg_catalog.pg_attrdef ON adrelid = attrelid AND adnum = attnum
+    WHERE NOT indisexclusion AND attgenerated = '' AND attcollation = indcollation[k]
+      AND (attnotnull OR NOT to_jsonb(i) @> '{"indnullsnotdistinct": true}')
+      AND NOT EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgtype & 7 = 7
+        AND (tgrelid = indrelid OR tgrelid IN (SELECT relid FROM pg_partition_tree(indrelid)))))
+  FROM pg_catalog.pg_index i JOIN pg_catalog.pg_class c ON c.oid = indexrelid
+  WHERE indrelid = $1::regclass AND (indisunique OR indisexclusion) AND coalesce(relname = ANY($2::text[]), true)`;
+/** What may change the value of the condition $2 in an update with the assignments $3, or hide the row. */
+const selectChanged = String.raw`
+  SELECT FROM pg_catalog.pg_attribute, concat('(?<!\w)', regexp_replace(attname, '\W+', '\\W+', 'g'), '(?!\w)') AS word
+    WHERE attrelid = $1::regclass AND $2::text ~* word AND ($3::text ~* word OR attgenerated <> '' OR attnum < 0)
+  UNION ALL SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = $1::regclass AND tgtype & 19 = 19
+  UNION ALL SELECT FROM pg_catalog.pg_class WHERE oid = $1::regclass AND (relhasrules OR row_security_active(oid))`;
 
 export const sourceOf = ({ table, alias, condition }: Scan): string => `ONLY ${table} AS ${alias} WHERE ${condition}`;
 
@@ -69,6 +95,38 @@ export function scansIn(nodes: readonly Plan[], hasCollate: boolean, isEarlier =
     const condition = ['true', ...terms.filter((term) => dependsOnlyOn(alias, term))].join(' AND ');
     return { table: `${quote(schema)}.${quote(table)}`, alias: quote(alias), condition };
   });
+}
+
+/** The rows that can conflict with the upsert in this node of the statement's plan. Throws if its keys are unknown. */
+export async function conflictsOf(
+  client: pg.PoolClient,
+  { text, values }: Query,
+  node: Plan,
+  isEarlier: boolean,
+): Promise<Scan[]> {
+  const insert = unusualText.test(text) ? undefined : insertIn(text, inertText);
+  const columnOf = ([name, type, position, isGenerated]: [string, string, number, boolean]): KeyColumn => ({
+    name,
+    position,
+    isGenerated,
+    equals: (value) => (literal.test(value) ? `${quote(name)} = CAST(${value} AS ${type})` : undefined),
+  });
+  const rows = insert ? await textRows(client, selectKeys, [insert.table, node['Conflict Arbiter Indexes']]) : [];
+  const keys = rows.map((row) => (JSON.parse(row.join()) as Parameters<typeof columnOf>[0][]).map(columnOf));
+  const condition = insert && keys.length > 0 ? conflictCondition(insert, keys) : undefined;
+  // The upsert gives the parameters their types.
+  const select = `WITH dtp_upsert AS (${text.trimEnd().replace(/;$/, '')}\n) SELECT FROM ${insert?.table} AS dtp_key WHERE ${condition}`;
+  const plan = condition === undefined ? undefined : await planOf(client, { text: select, values });
+  if (plan === undefined) throw new Error('the keys of this upsert are unknown');
+  return scansIn(plan, false, isEarlier).filter(({ alias }) => alias.startsWith('"dtp_key'));
+}
+
+/** Whether each row that met the scan's condition before the write still does. */
+export async function keepsRows(client: pg.PoolClient, { text }: Query, { table, condition }: Scan): Promise<boolean> {
+  const assignments = /\bset\b.*/is.exec(text.replace(/\breturning\b[^'()=]*$/i, ''))?.[0] ?? '';
+  return (
+    !/\bdelete\b/i.test(text) && (await textRows(client, selectChanged, [table, condition, assignments])).length === 0
+  );
 }
 
 /** Splits a condition at its outermost AND. The server puts every operation in parentheses. */

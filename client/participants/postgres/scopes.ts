@@ -4,6 +4,7 @@ import type { RowState } from '../nesting/fresh-reads.ts';
 import type { Definition, Effect } from '../nesting/indirect-use.ts';
 import type { LocalSettings } from '../orms/nesting.ts';
 import { ComputedSettings } from './computed-settings.ts';
+import { DeferredTriggers, tryChecks, type Trigger } from './deferred-triggers.ts';
 import { isUsers, PostgresLocalSettings, readSetters, type Setters, type SettingsHost } from './local-settings.ts';
 import { textRows } from './scans.ts';
 import type { PostgresStart } from './start.ts';
@@ -12,6 +13,7 @@ import { PostgresVersions } from './versions.ts';
 import { transactionFailed, type SavepointHost, type Scope, type Statement } from '../nesting/host.ts';
 import type { WriteOrder } from '../nesting/overtaking-writes.ts';
 import type { OpenWrites, Query } from '../nesting/spare-reads.ts';
+import { unlessAborted } from '../nesting/suspension.ts';
 import type { Guard } from '../sql-driver.ts';
 import { isSavepointCommand, traitsOf } from '../nesting/statement-traits.ts';
 
@@ -30,7 +32,9 @@ export interface ScopeOptions {
 const selectConstraints = `
   SELECT json_agg(json_build_array(format('%s.%I', connamespace::regnamespace, conname), condeferred,
     has_schema_privilege(connamespace, 'USAGE') AND NOT EXISTS (SELECT FROM pg_catalog.pg_constraint twin
-      WHERE twin.conname = c.conname AND twin.connamespace = c.connamespace AND NOT twin.condeferred)))::text AS constraints
+      WHERE twin.conname = c.conname AND twin.connamespace = c.connamespace AND NOT twin.condeferred),
+    conrelid::text, (SELECT min(tgfoid::regprocedure::text) FROM pg_catalog.pg_trigger WHERE tgconstraint = c.oid AND contype = 't')
+  ))::text AS constraints
   FROM pg_catalog.pg_constraint c WHERE condeferrable AND NOT pg_is_other_temp_schema(connamespace)`;
 /** The session has these locks, so this does not wait. */
 const keepAdvisoryLocks = `
@@ -74,6 +78,15 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
   readonly #spare: ScopeOptions['spare'];
   readonly #versions: PostgresVersions;
   readonly #settingsHost: SettingsHost;
+  readonly #guard: Guard;
+  /** In the order of their savepoints. */
+  readonly #open: PostgresScope[] = [];
+  /** It outlasts its transaction if a later one is still open, and so does its read-only mode. */
+  #firstSavepoint = '';
+  #triggers: Trigger[] = [];
+  #deferred: DeferredTriggers | undefined;
+  /** The work before the open transactions does not rely on a deferred constraint. */
+  #mayCheck = true;
   #setters: Setters | undefined;
   #constraintCheck: string[] | undefined;
   /** The application sets the modes of constraints for the whole branch. */
@@ -89,13 +102,16 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     this.#client = client;
     this.#start = start;
     this.#spare = spare;
-    this.#versions = new PostgresVersions(client, (limitMs, work) => this.#onSpare(limitMs, work));
+    this.#guard = guard;
+    const computed = new ComputedSettings(client, guard, owner, (names) => this.definitions(names, 'settings'));
+    this.#versions = new PostgresVersions(client, (limitMs, work) => this.#onSpare(limitMs, work), computed);
     this.owner = owner;
     this.#settingsHost = {
       client,
       awaitsSnapshot: () => this.awaitsSnapshot,
       setters: async () => (this.#setters ??= await readSetters(client, owner)),
-      computed: new ComputedSettings(client, guard, owner, (names) => this.definitions(names, 'settings')),
+      beforeContextChange: () => this.#versions.beforeContextChange(!this.awaitsSnapshot),
+      computed,
     };
   }
 
@@ -138,8 +154,12 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     return this.#versions.orderOf(write, effects, open, limitMs);
   }
 
-  sendOvertaking<T>(send: () => Promise<T>, isVisible: boolean): Promise<T> {
-    return this.#versions.sendOvertaking(send, isVisible);
+  sendOvertaking<T>(send: () => Promise<T>, within: Query['within']): Promise<T> {
+    return this.#versions.sendOvertaking(send, within);
+  }
+
+  async contextOf(text: string): Promise<unknown> {
+    return takesSnapshot(text) ? this.#versions.context() : undefined;
   }
 
   rowsOf({ text, values }: Query, spareLimitMs?: number): Promise<unknown> {
@@ -200,61 +220,108 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     return new PostgresLocalSettings(this.#settingsHost);
   }
 
-  async hasDeferredTriggers(tables: readonly string[]): Promise<boolean> {
-    const select = `SELECT FROM pg_catalog.pg_trigger JOIN pg_catalog.pg_class c ON c.oid = tgrelid
-      WHERE tginitdeferred AND NOT tgisinternal AND lower(relname) = ANY($1::text[]) LIMIT 1`;
-    return (await this.#client.query(select, [tables])).rows.length > 0;
+  async sendAs<T>(scope: Scope | undefined, text: string, send: () => Promise<T>): Promise<T> {
+    if (this.#hasOwnModes || !takesSnapshot(text)) return send();
+    const [deferred, writer] = [this.#deferred ?? (await this.#watchTriggers()), scope ?? {}];
+    await deferred.turnTo(writer).catch(unlessAborted);
+    const result = await send();
+    if (scope === undefined) await deferred.commit(writer, { heir: this.#open[0] });
+    return result;
+  }
+
+  async #watchTriggers(): Promise<DeferredTriggers> {
+    await this.#readConstraints();
+    return (this.#deferred = new DeferredTriggers(
+      this.#client,
+      this.#guard,
+      this.#settingsHost.computed,
+      this.#triggers,
+    ));
   }
 
   async open(savepoint: string, isReadOnly: boolean): Promise<Scope> {
-    const mayCheck = this.awaitsSnapshot || (await this.#checkEarlierWork());
+    if (this.#open.length === 0) await this.#checkEarlierWork();
     await this.#client.query(`SAVEPOINT ${savepoint}`);
-    const check = async (): Promise<string[]> => (mayCheck && !this.#hasOwnModes ? this.#readConstraints() : []);
-    return new PostgresScope(this.#settingsHost, savepoint, isReadOnly, check);
+    if (this.#open.length === 0) this.#firstSavepoint = savepoint;
+    const scope: PostgresScope = new PostgresScope(this.#settingsHost, savepoint, isReadOnly, {
+      beforeCommit: (isAlone) => this.#beforeCommit(scope, isAlone),
+      toRelease: () => (this.#open.every((each) => each === scope) ? this.#firstSavepoint : savepoint),
+      afterRollback: () => this.#afterRollback(scope),
+    });
+    this.#open.push(scope);
+    return scope;
   }
 
-  /** If the branch relies on a deferred constraint at this point, a nested transaction must leave all checks to its end. */
-  async #checkEarlierWork(): Promise<boolean> {
+  /** If the branch relies on a deferred constraint at this point, a nested transaction must leave the checks to its end. */
+  async #checkEarlierWork(): Promise<void> {
+    this.#deferred = undefined;
+    if (this.awaitsSnapshot || this.#hasOwnModes) return;
     const check = await this.#readConstraints();
-    if (check.length === 0 || this.#hasOwnModes) return false;
-    await this.#client.query('SAVEPOINT dtp_check');
-    return this.#client.query([...check, 'RELEASE dtp_check'].join('; ')).then(
-      () => true,
-      () => this.#client.query('ROLLBACK TO dtp_check; RELEASE dtp_check').then(() => false),
-    );
+    this.#mayCheck = check.length > 0 && (await tryChecks(this.#client, check));
+    if (!this.#mayCheck) await (await this.#watchTriggers()).runEarlier();
+  }
+
+  async #beforeCommit(scope: PostgresScope, isAlone: boolean): Promise<string[]> {
+    const index = this.#open.indexOf(scope);
+    this.#open.splice(index, 1);
+    if (this.#hasOwnModes || this.awaitsSnapshot) return [];
+    const checks = isAlone && this.#mayCheck ? await this.#readConstraints() : [];
+    if (await this.#deferred?.hasPending(scope)) {
+      await scope.settings.setSuspended(false);
+      await this.#deferred?.commit(scope, { later: this.#open.slice(index), checksAll: checks.length > 0 });
+    }
+    return checks;
+  }
+
+  async #afterRollback(scope: PostgresScope): Promise<void> {
+    if (this.#open.at(-1) === scope) this.#open.pop();
+    const heir = this.#open[0] ?? {};
+    await this.#deferred?.rolledBack(scope, heir);
+    if (this.#open.length === 0) await this.#deferred?.commit(heir);
   }
 
   /** The statements that check the deferred constraints and restore their initial modes. None if the user cannot name them all. */
   async #readConstraints(): Promise<string[]> {
-    if (this.awaitsSnapshot) return [];
     if (this.#constraintCheck !== undefined) return this.#constraintCheck;
     const { rows } = await this.#client.query(selectConstraints);
     const constraints = JSON.parse((rows[0].constraints as string | null) ?? '[]') as [
       name: string,
       isDeferred: boolean,
       canBeNamed: boolean,
+      tableId: string,
+      code: string | null,
     ][];
     const deferred = constraints.filter(([, isDeferred]) => isDeferred);
+    this.#triggers = deferred.flatMap(([name, , canBeNamed, tableId, code]) =>
+      canBeNamed && code !== null ? [[name, tableId, code] as const] : [],
+    );
     const restore = deferred.length === 0 ? [] : [`SET CONSTRAINTS ${deferred.map(([name]) => name).join()} DEFERRED`];
     const canCheck = constraints.length > 0 && deferred.every(([, , canBeNamed]) => canBeNamed);
     return (this.#constraintCheck = canCheck ? ['SET CONSTRAINTS ALL IMMEDIATE', ...restore] : []);
   }
 }
 
+interface Ending {
+  /** Resolves to the statements that check the deferred constraints. */
+  beforeCommit(isAlone: boolean): Promise<string[]>;
+  toRelease(): string;
+  afterRollback(): Promise<void>;
+}
+
 class PostgresScope implements Scope {
   readonly #client: pg.PoolClient;
   readonly #savepoint: string;
   readonly settings: PostgresLocalSettings;
-  readonly #constraintCheck: () => Promise<string[]>;
+  readonly #ending: Ending;
   readonly #onCommit: string[] = [];
   readonly #awaitsSnapshot: () => boolean;
   #mustBecomeReadOnly: boolean;
 
-  constructor(host: SettingsHost, savepoint: string, isReadOnly: boolean, constraintCheck: () => Promise<string[]>) {
+  constructor(host: SettingsHost, savepoint: string, isReadOnly: boolean, ending: Ending) {
     this.#client = host.client;
     this.#savepoint = savepoint;
     this.settings = new PostgresLocalSettings(host);
-    this.#constraintCheck = constraintCheck;
+    this.#ending = ending;
     this.#awaitsSnapshot = () => host.awaitsSnapshot();
     this.#mustBecomeReadOnly = isReadOnly;
   }
@@ -278,9 +345,9 @@ class PostgresScope implements Scope {
 
   async commit(isLast: boolean, isAlone: boolean): Promise<boolean> {
     try {
-      const checks = isAlone ? await this.#constraintCheck() : [];
+      const checks = await this.#ending.beforeCommit(isAlone);
       // Any statement shows whether the transaction has been aborted.
-      const release = isLast ? `RELEASE ${this.#savepoint}` : 'SHOW transaction_isolation';
+      const release = isLast ? `RELEASE ${this.#ending.toRelease()}` : 'SHOW transaction_isolation';
       await this.settings.end([...checks, ...this.#onCommit], [release]);
       return true;
     } catch (error) {
@@ -290,7 +357,8 @@ class PostgresScope implements Scope {
   }
 
   /** A savepoint that stayed would keep an entry in the server's lock table, which all sessions share. */
-  rollBack(): Promise<unknown> {
-    return this.#client.query(`ROLLBACK TO ${this.#savepoint}; RELEASE ${this.#savepoint}`);
+  async rollBack(): Promise<void> {
+    await this.#client.query(`ROLLBACK TO ${this.#savepoint}; RELEASE ${this.#ending.toRelease()}`);
+    await this.#ending.afterRollback();
   }
 }

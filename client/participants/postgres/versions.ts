@@ -2,11 +2,13 @@
  * Finds out who has changed the rows that a statement can use. Each version of a row names the transaction that created it (`xmin`),
  * and the last one that has deleted, replaced or locked it (`xmax`).
  */
+import { isDeepStrictEqual } from 'node:util';
 import type pg from 'pg';
 import type { RowState } from '../nesting/fresh-reads.ts';
-import type { Effect } from '../nesting/indirect-use.ts';
+import { hasView, type Effect } from '../nesting/indirect-use.ts';
 import type { WriteOrder } from '../nesting/overtaking-writes.ts';
-import { planOf, scansIn, sourceOf, textRows, type Scan } from './scans.ts';
+import type { ComputedSettings } from './computed-settings.ts';
+import { conflictsOf, keepsRows, planOf, scansIn, sourceOf, textRows, type Scan } from './scans.ts';
 import type { OpenWrites, Query } from '../nesting/spare-reads.ts';
 
 /** Runs `work` in a read-only transaction on another connection. Rejects if there is none. */
@@ -31,10 +33,25 @@ const selectCommits = `
     PERFORM set_config('dtp.commits', json_build_object('hidden', hidden, 'own', own, 'unassigned', id)::text, true);
   END $$; SELECT current_setting('dtp.commits') AS commits`;
 /** These decide what the text of a condition means. */
-const selectSettings = `
-  SELECT name, current_setting(name)
-  FROM unnest(ARRAY['search_path', 'TimeZone', 'DateStyle', 'IntervalStyle', 'standard_conforming_strings']) AS name`;
-const applySettings = 'SELECT set_config(pair->>0, pair->>1, true) FROM json_array_elements($1) AS pair';
+const syntaxSettings = [
+  'DateStyle',
+  'IntervalStyle',
+  'standard_conforming_strings',
+  'transform_null_equals',
+  'array_nulls',
+];
+/** These decide which tables and rows a statement can reach. */
+const accessSettings = ['session_authorization', 'role', 'search_path'];
+const selectSettings = 'SELECT name, current_setting(name, true) FROM unnest($1::text[]) AS name';
+const applySettings = `SELECT set_config(pair->>0, pair->>1, true) FROM json_array_elements($1) AS pair
+  WHERE pair->>1 IS NOT NULL AND pair->>1 IS DISTINCT FROM current_setting(pair->>0, true)`;
+/** For each table with row-level security, whether a write might reach rows that a query cannot. */
+const selectPolicies = `
+  SELECT EXISTS (SELECT FROM pg_catalog.pg_policy w WHERE polrelid = id AND CASE WHEN NOT polpermissive THEN polcmd = 'r'
+    ELSE polcmd IN ('w', 'd') AND NOT EXISTS (SELECT FROM pg_catalog.pg_policy r WHERE r.polrelid = id AND r.polpermissive
+      AND r.polcmd IN ('r', '*') AND (r.polroles @> w.polroles OR r.polroles = '{0}')
+      AND pg_get_expr(r.polqual, id) IN ('true', pg_get_expr(w.polqual, id))) END)::int
+  FROM unnest($1::regclass[]) AS id WHERE row_security_active(id)`;
 /** Both texts are reduced to words between spaces. */
 const selectMentioned = String.raw`
   SELECT oid::regclass FROM pg_catalog.pg_class WHERE relkind IN ('r', 'p', 'v', 'm', 'f') AND NOT pg_is_other_temp_schema(relnamespace)
@@ -55,11 +72,28 @@ export class PostgresVersions {
   readonly #client: pg.PoolClient;
   readonly #onSpare: OnSpare;
   /** The transaction IDs of the writes that others have sent inside a savepoint. */
-  readonly #overtaking = { all: [] as string[], visible: [] as string[] };
+  readonly #overtaking: { readonly id: string; readonly within: Query['within'] }[] = [];
+  readonly #computed: ComputedSettings;
+  /** That of the statements which have none of their own. Undefined until it may change. */
+  #firstContext: string[][] | undefined;
 
-  constructor(client: pg.PoolClient, onSpare: OnSpare) {
+  constructor(client: pg.PoolClient, onSpare: OnSpare, computed: ComputedSettings) {
     this.#client = client;
     this.#onSpare = onSpare;
+    this.#computed = computed;
+  }
+
+  async beforeContextChange(hasQueries: boolean): Promise<void> {
+    this.#firstContext ??= hasQueries ? await this.#readContext() : [];
+  }
+
+  /** The settings with which the next statement is planned. Most branches never change them, and save the round trip. */
+  async context(): Promise<string[][] | undefined> {
+    return this.#firstContext && this.#readContext();
+  }
+
+  #readContext(): Promise<string[][]> {
+    return textRows(this.#client, selectSettings, [[...accessSettings, ...syntaxSettings]]);
   }
 
   async commits(): Promise<Commits> {
@@ -78,12 +112,15 @@ export class PostgresVersions {
         ({ table }) => !table.startsWith('"pg_temp'),
       );
       if (scans.length === 0) return 'current';
+      const isFiltered = await this.#applyPolicies(scans, reads, plan !== undefined);
+      const { names = [], hasUnknown } = isFiltered ? await this.#computed.readBy(query.text, query.values) : {};
+      if (hasUnknown === true) return 'outdated';
       // A row has only the low 32 bits of an ID.
       const since = (id: number): string => `(xmin::text::bigint - ${id}) & 4294967295 < ${unassigned - id}`;
       const select = (scan: Scan): string =>
         `SELECT concat(tableoid, ctid, xmin), (${since(hidden)})::int, (${since(own)})::int
           FROM ${sourceOf(scan)} AND (xmax::text <> '0' OR ${since(hidden)})`;
-      const [seen, committed] = await this.#onBoth(scans.map(select).join(' UNION ALL '), limitMs);
+      const [seen, committed] = await this.#onBoth(scans.map(select).join(' UNION ALL '), names, limitMs);
       // The branch's own writes explain a late version that only it has, and an early one that it lacks.
       const replaced = without(seen, committed).filter(([, , isLate]) => isLate === '0');
       const missed = without(committed, seen).filter(([, isHidden]) => isHidden === '1');
@@ -93,42 +130,76 @@ export class PostgresVersions {
   }
 
   /** A savepoint gives the write an ID of its own. */
-  async sendOvertaking<T>(send: () => Promise<T>, isVisible: boolean): Promise<T> {
+  async sendOvertaking<T>(send: () => Promise<T>, within: Query['within']): Promise<T> {
     await this.#client.query('SAVEPOINT dtp_overtaking');
     const result = await send();
     const results: unknown = await this.#client.query(`${selectOwnIds}; RELEASE dtp_overtaking; ${selectOwnIds}`);
     const [before = [], , after = []] = (results as pg.QueryResult<{ id: string }>[]).map(({ rows }) =>
       rows.map(({ id }) => id),
     );
-    const ids = before.filter((id) => !after.includes(id));
-    this.#overtaking.all.push(...ids);
-    if (isVisible) this.#overtaking.visible.push(...ids);
+    this.#overtaking.push(...before.filter((id) => !after.includes(id)).map((id) => ({ id, within })));
     return result;
   }
 
-  /** Whether the open savepoints have created none of the query's rows, and their `writes` cannot have removed one. */
-  isUntouched(query: Query, reads: readonly Effect[], writes: OpenWrites, limitMs: number): Promise<boolean> {
+  /**
+   * Whether the open savepoints have created none of the query's rows, and their `writes` cannot have removed one. `countsSkipped`: so
+   * for the rows that make an insert do nothing.
+   */
+  isUntouched(
+    query: Query,
+    reads: readonly Effect[],
+    writes: OpenWrites,
+    limitMs: number,
+    countsSkipped = false,
+  ): Promise<boolean> {
     return this.#attempt(limitMs, false, async () => {
-      const planned = await this.#scansOf(query, hasCollate(reads));
-      const removed: Scan[] = [];
+      // Pruning would use the present values of settings for an earlier write.
+      await this.#client.query('SET LOCAL enable_partition_pruning = off');
+      const removed: [Scan, Query][] = [];
       for (const write of writes.queries)
-        removed.push(...(await this.#scansOf(write, hasCollate(writes.effects), true)));
-      const { all, visible } = this.#overtaking;
-      const writer = writes.areOvertaking
-        ? `xmin::text = ANY('{${all.join()}}')`
-        : `xmin::text <> ALL('{${visible.join()}}')`;
+        for (const scan of await this.#scansOfEarlier(write, hasCollate(writes.effects))) removed.push([scan, write]);
+      await this.#client.query('SET LOCAL enable_partition_pruning = on');
+      const planned = await this.#scansOf(query, hasCollate(reads), { countsSkipped });
+      const scans = [...planned, ...(await this.#scansOfCode(reads.filter(({ isInCode }) => isInCode)))];
+      // Such an insert also meets the rows that a policy hides.
+      await this.#applyPolicies(scans, reads, !(countsSkipped && /\bdo\s+nothing\b/.test(reads[0]?.words ?? '')));
+      const ids = this.#overtaking
+        .filter(
+          ({ within }) => writes.areOvertaking ?? within?.every((each) => !each.isOpen || query.within?.includes(each)),
+        )
+        .map(({ id }) => id);
+      const writer = `xmin::text ${writes.areOvertaking ? '= ANY' : '<> ALL'}('{${ids.join()}}')`;
       await this.#client.query('SET LOCAL constraint_exclusion = on');
-      for (const scan of [...planned, ...(await this.#scansOfCode(reads.filter(({ isInCode }) => isInCode)))]) {
-        const created = `SELECT FROM ${sourceOf(scan)} AND age(xmin) <= (${ageOfSavepoints}) AND ${writer} LIMIT 1`;
-        if ((await textRows(this.#client, created)).length > 0) return false;
-        // No connection can see a version that the branch has created and removed. The planner drops a contradictory scan.
-        for (const other of removed.filter(({ table }) => table === scan.table)) {
+      for (const scan of scans) {
+        if (await this.#exists(`SELECT FROM ${sourceOf(scan)} AND age(xmin) <= (${ageOfSavepoints}) AND ${writer}`))
+          return false;
+        for (const [other, write] of removed.filter(([{ table }]) => table === scan.table)) {
           const text = `SELECT FROM (SELECT * FROM ${sourceOf(other)}) AS ${scan.alias} WHERE ${scan.condition}`;
-          if ((await this.#scansOf({ text })).length > 0) return false;
+          // No connection can see a version that the branch has created and removed. The planner drops a contradictory scan.
+          if ((await this.#scansOf({ text })).length === 0) continue;
+          if (hasView(writes.effects) || !(await keepsRows(this.#client, write, scan)) || (await this.#exists(text)))
+            return false;
         }
       }
       return true;
     });
+  }
+
+  async #exists(select: string): Promise<boolean> {
+    return (await textRows(this.#client, `${select} LIMIT 1`)).length > 0;
+  }
+
+  /**
+   * A check must see every row that the statement can use. A view, a function or a write may get more rows than a query does. Row
+   * security is then turned off, so that the check fails if a policy applies. Resolves to whether policies filter the check.
+   */
+  async #applyPolicies(scans: readonly Scan[], effects: readonly Effect[], mayFilter: boolean): Promise<boolean> {
+    const tables = await textRows(this.#client, selectPolicies, [scans.map(({ table }) => table)]);
+    const seesMore = ({ sql, kind }: Effect): boolean =>
+      sql !== undefined || (kind === 'write' && tables.flat().includes('1'));
+    const isFiltered = mayFilter && tables.length > 0 && !effects.some(seesMore);
+    if (!isFiltered) await this.#client.query('SET LOCAL row_security = off');
+    return isFiltered;
   }
 
   async orderOf(
@@ -139,36 +210,61 @@ export class PostgresVersions {
   ): Promise<WriteOrder> {
     const planned = effects.filter(({ isInCode }) => isInCode !== true);
     const { words } = effects[0] as Effect;
-    const isInsert = words.startsWith('insert');
-    if (open !== undefined && (await this.isUntouched(write, planned, open, limitMs)))
-      return isInsert ? 'after' : 'disjoint';
+    const isUntouched = async (countsSkipped: boolean): Promise<boolean> =>
+      open !== undefined && this.isUntouched(write, planned, open, limitMs, countsSkipped);
+    if (await isUntouched(true)) return 'disjoint';
     // A write waits for its own rows and unique keys, but not for those of a subquery or join.
-    if (isInsert) return /\b(?:select|table)\b/.test(words) ? 'unknown' : 'after';
+    if (words.startsWith('insert'))
+      return !/\b(?:select|table)\b/.test(words) || (await isUntouched(false)) ? 'after' : 'unknown';
     const hasOneScan = await this.#attempt(limitMs, false, async () => (await this.#scansOf(write)).length === 1);
     return hasOneScan && (await this.isUntouched(write, planned, { queries: [], effects: [] }, limitMs))
       ? 'after'
       : 'unknown';
   }
 
-  async #scansOf(query: Query, isCollated = false, isEarlier = false): Promise<Scan[]> {
+  async #scansOf(query: Query, isCollated = false, { isEarlier = false, countsSkipped = false } = {}): Promise<Scan[]> {
     const plan = await planOf(this.#client, query);
-    if (plan === undefined || plan.some((node) => node['Conflict Resolution'] === 'UPDATE'))
-      throw new Error('no plan shows the rows of this statement');
-    return scansIn(plan, isCollated, isEarlier);
+    if (plan === undefined) throw new Error('no plan shows the rows of this statement');
+    const upsert = plan.find(
+      ({ 'Conflict Resolution': action }) => action === 'UPDATE' || (countsSkipped && action === 'NOTHING'),
+    );
+    return [
+      ...scansIn(plan, isCollated, isEarlier),
+      ...(upsert ? await conflictsOf(this.#client, query, upsert, isEarlier) : []),
+    ];
+  }
+
+  async #scansOfEarlier(write: Query, isCollated: boolean): Promise<Scan[]> {
+    const scans = (): Promise<Scan[]> => this.#scansOf(write, isCollated, { isEarlier: true });
+    const [earlier = [], present = []] = [
+      (write.context as string[][] | undefined) ?? this.#firstContext,
+      await this.context(),
+    ];
+    if (isDeepStrictEqual(earlier, present)) return scans();
+    if (!isDeepStrictEqual(earlier.slice(accessSettings.length), present.slice(accessSettings.length)))
+      throw new Error('the conditions of this statement have another meaning here');
+    await this.#client.query(applySettings, [JSON.stringify(earlier)]);
+    return scans().finally(() => this.#client.query(applySettings, [JSON.stringify(present)]));
   }
 
   /** Functions and triggers have no plan, so they count as using all rows of each table that they mention. */
   async #scansOfCode(code: readonly Effect[]): Promise<Scan[]> {
     if (code.length === 0) return [];
     const scans: Scan[] = [];
+    await this.#client.query('SET LOCAL row_security = off');
     for (const [table] of await textRows(this.#client, selectMentioned, [code.map(({ words }) => words).join(' ')]))
       scans.push(...(await this.#scansOf({ text: `TABLE ${table}` }, hasCollate(code))));
     return scans;
   }
 
   /** The spare connection takes its snapshot first and reads last, so that it finds every `xmax` that the branch has found. */
-  async #onBoth(select: string, limitMs: number): Promise<[seen: string[][], committed: string[][]]> {
-    const settings = [...(await textRows(this.#client, selectSettings)), ['row_security', 'off']];
+  async #onBoth(
+    select: string,
+    ofPolicies: readonly string[],
+    limitMs: number,
+  ): Promise<[seen: string[][], committed: string[][]]> {
+    const names = [...accessSettings, ...syntaxSettings, 'TimeZone', 'row_security', ...ofPolicies];
+    const settings = await textRows(this.#client, selectSettings, [names]);
     const read = async (client: pg.PoolClient): Promise<string[][]> => {
       const rows = await textRows(client, `${select} LIMIT ${versionsMax + 1}`);
       if (rows.length > versionsMax) throw new Error('too many rows to compare');
@@ -176,16 +272,16 @@ export class PostgresVersions {
     };
     return this.#onSpare(limitMs, async (spare) => {
       await spare.query(applySettings, [JSON.stringify(settings)]);
+      // A connection cannot forget a setting that it has had.
+      if (ofPolicies.length > 0 && !isDeepStrictEqual(await textRows(spare, selectSettings, [names]), settings))
+        throw new Error('the spare connection has other settings');
       return [await read(this.#client), await read(spare)];
     });
   }
 
   /** A check that fails or takes too long proves nothing, and must not abort the branch. */
   async #attempt<T>(limitMs: number, unproven: T, check: () => Promise<T>): Promise<T> {
-    // A view or function may see more rows than its caller. Without row security, a query fails if a policy would hide some.
-    await this.#client.query(
-      `SAVEPOINT dtp_versions; SET LOCAL row_security = off; SET LOCAL statement_timeout = ${limitMs}`,
-    );
+    await this.#client.query(`SAVEPOINT dtp_versions; SET LOCAL statement_timeout = ${limitMs}`);
     const result = await check().catch(() => unproven);
     await this.#client.query('ROLLBACK TO dtp_versions; RELEASE dtp_versions');
     return result;
