@@ -6,7 +6,7 @@
  * megabytes, and leaves other clients their share of the node.
  */
 import type { Environment } from '../../client/wire/environment.ts';
-import { ExpectedBytes, FlowWindow, Outlet, type Load } from '../../client/wire/transport/flow-window.ts';
+import { ExpectedBytes, FlowWindow } from '../../client/wire/transport/flow-window.ts';
 import { limits } from '../../client/wire/limits.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import type { Session, SessionMessage } from '../../client/wire/transport/session.ts';
@@ -64,10 +64,9 @@ export class Caller {
   readonly account: Account;
   readonly reads: AdmittedReads;
   readonly #options: CallerOptions;
-  readonly #lane = new FlowWindow(answerBytesMax / answerBytesAtFirst);
-  readonly #outlet: Outlet;
+  readonly #lane: FlowWindow;
   readonly #answerBytes = new ExpectedBytes(answerBytesAtFirst);
-  readonly #asked = new TransientMap<number, Load>();
+  readonly #asked = new TransientMap<number, true>();
   #wasUsed = false;
 
   constructor(options: CallerOptions) {
@@ -75,7 +74,11 @@ export class Caller {
     this.#options = options;
     this.account = options.account;
     this.reads = new AdmittedReads(options.admission, options.account);
-    this.#outlet = new Outlet(this.#lane, () => session.open && session.queuedBytes > answerBytesMax, after);
+    this.#lane = new FlowWindow(
+      answerBytesMax / answerBytesAtFirst,
+      () => session.open && session.queuedBytes > answerBytesMax,
+      after,
+    );
   }
 
   get open(): boolean {
@@ -101,7 +104,7 @@ export class Caller {
 
   /** The client's requests that this node has not started. */
   get queuedCount(): number {
-    return this.#lane.waitingSize + this.account.waiting;
+    return this.#lane.waitingCount + this.account.waiting;
   }
 
   /** Whether the client has had other work than watches here since the last call. */
@@ -130,12 +133,11 @@ export class Caller {
     session.send(message);
     const bytes = session.queuedBytes - before;
     this.reads.answered(request, message[0] === Tag.failed ? null : bytes);
-    const load = this.#asked.get(request);
-    if (load === undefined) return;
+    if (this.#asked.get(request) === undefined) return;
     this.#asked.delete(request);
     this.#answerBytes.learn(bytes);
     this.#lane.max = answerBytesMax / this.#answerBytes.each;
-    this.#outlet.leave(load);
+    this.#lane.leave();
   }
 
   flush(): void {
@@ -144,7 +146,7 @@ export class Caller {
 
   #ask(question: Question): void {
     const arrivedAtMs = this.#options.nowMs();
-    if (this.#lane.waitingSize >= limits.sessionRequestsMax) {
+    if (this.#lane.waitingCount >= limits.sessionRequestsMax) {
       return this.send([
         Tag.failed,
         question[1],
@@ -153,13 +155,12 @@ export class Caller {
       ]);
     }
     const pass = (): void => {
-      this.#asked.set(question[1], load);
+      this.#asked.set(question[1], true);
       if (isRead(question)) this.#admit(question, arrivedAtMs);
       else this.#options.handle(this, question);
     };
     // Requests for the status take turns with reads, instead of waiting behind them.
-    const load = { size: 1, owner: isRead(question) ? this.reads : this, pass };
-    if (this.#lane.enter(load)) pass();
+    this.#lane.enter(isRead(question) ? this.reads : this, pass);
   }
 
   #admit(read: Read, arrivedAtMs: number): void {
