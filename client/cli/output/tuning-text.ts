@@ -34,7 +34,7 @@ export const tuningDescriptions: Record<TunedValue['name'], Description> = {
   'batch-size': {
     title: 'Batch size',
     meaning: 'The maximum number of transactions that are committed as one.',
-    learnedFrom: 'aborted batches, which halve it',
+    learnedFrom: 'aborted batches, which reduce it',
     value: String,
     observed: (value) => `${value} aborted`,
   },

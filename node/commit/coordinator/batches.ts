@@ -42,7 +42,7 @@ import type { TraceRecorder } from '../trace-recorder.ts';
 import type { HybridClock } from '../clock.ts';
 import type { Coordinator } from './coordinator.ts';
 import type { ReadEntry } from '../reads/quorum-reads.ts';
-import { causedByOthers, PairBatchLimit, refusalOfMember } from './flow/batch-aborts.ts';
+import { causedByOthers, BatchLimit, refusalOfMember } from './flow/batch-aborts.ts';
 import { moved, type CoordinationRequest } from './coordination.ts';
 import type { Rounds } from './flow/rounds.ts';
 import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
@@ -116,8 +116,7 @@ interface BatchStream {
   open: Batch;
   /** Those that are under way. */
   readonly departed: Set<Batch>;
-  /** At most so many members to a batch. */
-  membersMax: number;
+  readonly limit: BatchLimit;
 }
 
 interface Batch {
@@ -147,7 +146,7 @@ export class Batches {
   readonly #streams = new Map<Group, Map<number, BatchStream>>();
   /** Only those with members, because there may be thousands of pairs. Each is under one order of its groups. */
   readonly #pairStreams = new WeakMap<Group, Map<Group, BatchStream>>();
-  readonly #pairLimit = new PairBatchLimit();
+  readonly #pairLimit = new BatchLimit();
   readonly counters = { batches: 0, batched: 0, abortedTogether: 0 };
 
   constructor(options: BatchesOptions, ordering?: Ordering) {
@@ -157,7 +156,7 @@ export class Batches {
 
   /** The smallest limit of any replica group or pair of groups. */
   get tuning(): TunedValue {
-    const sizes = [...this.#streams.values()].flatMap((streams) => [...streams.values()].map(({ membersMax }) => membersMax));
+    const sizes = [...this.#streams.values()].flatMap((streams) => [...streams.values()].map(({ limit }) => limit.value));
     const max = this.#partsMax;
     return { name: 'batch-size', value: Math.min(max, this.#pairLimit.value, ...sizes), min: 1, max, observed: this.counters.abortedTogether };
   }
@@ -188,7 +187,8 @@ export class Batches {
     open.members.push(member);
     open.bytes += member.bytes.length;
     open.keys += member.body.readKeys.length + member.body.writeKeys.length;
-    if (open.members.length >= stream.membersMax || open.bytes >= bytesMax || open.keys > keysPerBatchMax) {
+    const membersMax = Math.min(this.#partsMax, stream.limit.value);
+    if (open.members.length >= membersMax || open.bytes >= bytesMax || open.keys > keysPerBatchMax) {
       this.#depart(stream);
       return false;
     }
@@ -304,7 +304,7 @@ export class Batches {
     }
     let stream = streams.get(protocol);
     if (stream === undefined) {
-      stream = { groups: [group], open: emptyBatch(), departed: new Set(), membersMax: this.#partsMax };
+      stream = { groups: [group], open: emptyBatch(), departed: new Set(), limit: new BatchLimit() };
       streams.set(protocol, stream);
     }
     return stream;
@@ -314,10 +314,9 @@ export class Batches {
     const streams = this.#pairStreams;
     let stream = streams.get(group)?.get(other) ?? streams.get(other)?.get(group);
     if (stream === undefined) {
-      stream = { groups: [group, other], open: emptyBatch(), departed: new Set(), membersMax: 1 };
+      stream = { groups: [group, other], open: emptyBatch(), departed: new Set(), limit: this.#pairLimit };
       streams.set(group, (streams.get(group) ?? new Map<Group, BatchStream>()).set(other, stream));
     }
-    stream.membersMax = Math.min(this.#partsMax, this.#pairLimit.value);
     return stream;
   }
 
@@ -388,11 +387,8 @@ export class Batches {
 
   #learn(stream: BatchStream, members: number, isAborted: boolean): void {
     if (isAborted && members > 1) this.counters.abortedTogether++;
-    if (stream.groups.length > 1) return this.#pairLimit.record(members, isAborted);
-    // A transaction alone says nothing about batches, unless they have shrunk to one: then its commit lets them grow again.
-    if (members === 1 && (stream.membersMax > 1 || isAborted)) return;
-    // Additive increase, multiplicative decrease, as of a window of TCP.
-    stream.membersMax = isAborted ? Math.max(1, stream.membersMax >> 1) : Math.min(this.#partsMax, stream.membersMax + 1);
+    // Within one group, the coordinator validates the members, so the abort of a lone one says nothing about batches.
+    if (!isAborted || members > 1 || stream.groups.length > 1) stream.limit.record(members, isAborted);
   }
 
   #merge({ members, read, newValues, needsOrder }: Batch): BatchMember {

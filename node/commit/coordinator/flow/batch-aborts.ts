@@ -1,4 +1,4 @@
-/** What follows from the abort of a batch: which members caused it, and how large the next batches on two groups may be. */
+/** What follows from the abort of a batch: which members caused it, and how large the next batches may be. */
 import { knobs } from '../../../../client/wire/knobs.ts';
 import { AbortReason } from '../../../../client/wire/messages/messages.ts';
 import type { ParsedBody } from '../../body.ts';
@@ -17,11 +17,11 @@ export function refusalOfMember({ readKeys, writeKeys }: ParsedBody, refusal: Re
 }
 
 /**
- * A coordinator cannot validate the reads of a group to which it does not belong, so any member may abort a batch on two
- * groups. If each does so with probability p, a member of a batch of n costs `relativeBatchCost / n + n * p`. The limit
+ * Any member may abort its batch, above all on two groups, where the coordinator cannot validate all
+ * reads. If each does so with probability p, a member of a batch of n costs `relativeBatchCost / n + n * p`. The limit
  * minimizes that. One estimate serves all pairs of groups, because a single pair has too few transactions.
  */
-export class PairBatchLimit {
+export class BatchLimit {
   #members = 1;
   #aborts = 0;
 

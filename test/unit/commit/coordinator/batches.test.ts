@@ -190,12 +190,16 @@ describe('a batch that is aborted', () => {
     bench.started[0]?.onOutcome(ABORT, conflict);
     expect(bench.takeOutcomes()).toEqual([[1, ABORT, { reason: AbortReason.conflict, key: null }], [2, ABORT, conflict]]);
     expect(bench.batches.counters).toEqual({ batches: 1, batched: 2, abortedTogether: 1 });
+    for (const key of keys(3)) bench.add([key]);
+    expect(bench.departures().map((numbers) => numbers.length)).toEqual([2, 1, 1, 1]);
+  });
+
+  it('gives all members a reason that concerns no key', () => {
+    const bench = new Bench();
     for (const key of keys(2)) bench.add([key]);
     bench.endTurn();
-    bench.started[1]?.onOutcome(ABORT, noReason);
-    expect(bench.takeOutcomes().map(([, , refusal]) => refusal), 'what is nobody’s own is everybody’s').toEqual([noReason, noReason]);
-    for (const key of keys(40)) bench.add([key]);
-    expect(bench.departures().map((numbers) => numbers.length)).toEqual([2, 2, 16, 16]);
+    bench.started[0]?.onOutcome(ABORT, noReason);
+    expect(bench.takeOutcomes().map(([, , refusal]) => refusal)).toEqual([noReason, noReason]);
   });
 
   it('is followed by larger ones again when all goes well, however small they had become', () => {
@@ -207,7 +211,9 @@ describe('a batch that is aborted', () => {
       bench.restart();
       return length;
     };
-    for (let i = 0; i < 6; i++) expect(next(2, ABORT)).toBe(2);
-    expect([next(2, 5), next(2, 6)]).toEqual([1, 2]);
+    for (let i = 0; i < 6; i++) next(2, ABORT);
+    expect(next(2, 5)).toBe(1);
+    for (let i = 0; i < 150; i++) next(2, 6 + i);
+    expect(next(64, 200)).toBe(64);
   });
 });

@@ -5,7 +5,7 @@ import { AbortReason, Tag, Vote, type Commit, type Failed } from '../../../../cl
 import { ABORT } from '../../../../client/wire/messages/transaction.ts';
 import { listOf } from '../../../../client/wire/placement/full-view.ts';
 import { parseBody, type ParsedBody } from '../../../../node/commit/body.ts';
-import { PairBatchLimit } from '../../../../node/commit/coordinator/flow/batch-aborts.ts';
+import { BatchLimit } from '../../../../node/commit/coordinator/flow/batch-aborts.ts';
 import { Batches, type BatchMember } from '../../../../node/commit/coordinator/batches.ts';
 import { isAloneAcrossGroups, type PendingCommit } from '../../../../node/commit/coordinator/pending-commit.ts';
 import { protocols } from '../../../../node/commit/protocols/registry.ts';
@@ -107,7 +107,7 @@ describe('a batch on two groups', () => {
   });
 
   it('shrinks to one member under contention, and has eight again within 400 commits', () => {
-    const limit = new PairBatchLimit();
+    const limit = new BatchLimit();
     for (let i = 0; i < 10_000; i++) limit.record(2, true);
     expect(limit.value).toBe(1);
     for (let i = 0; i < 400; i++) limit.record(1, false);
