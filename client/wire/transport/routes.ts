@@ -42,6 +42,7 @@ interface Ranking {
   readonly measurements: number;
   /** For each node that is not among the quickest, the nodes that are quicker. */
   readonly behind: ReadonlyMap<string, Group>;
+  leaders?: Group;
 }
 
 /** The part of a flush that counts for routing. */
@@ -54,7 +55,6 @@ export class Routes {
     read: new WeakMap(),
     commit: new WeakMap(),
   };
-  readonly #leaders = new WeakMap<Group, { readonly measurements: number; readonly order: Group }>();
 
   /** `measured` returns null for a node that is not connected. */
   constructor(measured: (node: string) => Measured | null) {
@@ -74,9 +74,8 @@ export class Routes {
 
   /** The order in which the members coordinate contended keys. It depends on their reports alone, so all clients agree on it. */
   leadersOf(group: Group): Group {
-    const measurements = this.#measurementsOf(group);
-    const known = this.#leaders.get(group);
-    if (known?.measurements === measurements) return known.order;
+    const ranking = this.#ranking('commit', group);
+    if (ranking.leaders !== undefined) return ranking.leaders;
     const costs = this.#costs('commit', group);
     const bestMs = Math.min(...costs.filter(({ isUnhealthy }) => !isUnhealthy).map(({ work }) => work[high]));
     const isWorse = (one: Cost): boolean => costs.some((other) => isLessUseful(one, other, false));
@@ -84,19 +83,13 @@ export class Routes {
       .filter(({ work, isUnhealthy }) => isUnhealthy || isMuchSlower(work[low], bestMs))
       .sort((a, b) => Number(isWorse(a)) - Number(isWorse(b)))
       .map(({ node }) => node);
-    const order = [...group.filter((node) => !slow.includes(node)), ...slow];
-    this.#leaders.set(group, { measurements, order });
-    return order;
-  }
-
-  #measurementsOf(group: Group): number {
-    let sum = 0;
-    for (const node of group) sum += this.#measured(node)?.measurements ?? 0;
-    return sum;
+    ranking.leaders = [...group.filter((node) => !slow.includes(node)), ...slow];
+    return ranking.leaders;
   }
 
   #ranking(work: Work, group: Group): Ranking {
-    const measurements = this.#measurementsOf(group);
+    let measurements = 0;
+    for (const node of group) measurements += this.#measured(node)?.measurements ?? 0;
     const known = this.#rankings[work].get(group);
     if (known?.measurements === measurements) return known;
     const costs = this.#costs(work, group);
