@@ -37,7 +37,6 @@ export abstract class Paced implements Queued {
   isSent = false;
   queuedAtMs = 0;
   passedAtMs = 0;
-  passedAtRunningMs = 0;
   slot: Slot | null = null;
 
   constructor(lane: Lane, size: number, cost: number, call: PacedCall | undefined) {
@@ -126,6 +125,7 @@ export class SendWindow {
   constructor(lanes: readonly Lane[], options: SendWindowOptions) {
     this.#lanes = [...lanes];
     this.#options = options;
+    this.#window.isShared = true;
   }
 
   /** Passes the request now or later, unless it is hopeless. An urgent request never waits. */
@@ -137,7 +137,8 @@ export class SendWindow {
       return;
     }
     const hasRoom =
-      call === undefined || (!this.#isFull && !this.#isNodeSilent && this.#window.hasRoomFor(request.cost));
+      call === undefined ||
+      (!this.#isFull && !this.#isNodeSilent && this.#window.admits(request.cost, call.deadlineAtMs - this.#nowMs));
     if (isUrgent || (hasRoom && lane.waitingSize === 0 && lane.hasRoomFor(request))) return this.#pass(request);
     const isFirst = lane.waitingSize === 0;
     request.state = 'waiting';
@@ -195,6 +196,9 @@ export class SendWindow {
     const hasMoved = isQuiet && isMuchSlower(lowMs, this.#usualRoundTripMs);
     this.#usualRoundTripMs = hasMoved ? lowMs : Math.min(this.#usualRoundTripMs, latestMs);
     if (Number.isFinite(this.#usualRoundTripMs)) this.#window.distanceMs = this.#usualRoundTripMs;
+    this.#window.steadyMs = lowMs;
+    // Heartbeats pass the node's queue, so a longer delay than theirs is no latency of the link.
+    this.#window.latencyMsMax = Math.max(session.unansweredMs, session.lastRoundTripMs);
     this.#window.advance(this.#runningMs, clock.wallMs(), this.#isFull);
   }
 
@@ -208,10 +212,9 @@ export class SendWindow {
     request.state = 'passed';
     lane.inFlight += request.size;
     if (call !== undefined) {
-      request.slot = this.#window.enter(request.cost);
+      request.slot = this.#window.enter(request.cost, this.#runningMs);
       this.#coveredCount++;
       request.passedAtMs = this.#nowMs;
-      request.passedAtRunningMs = this.#runningMs;
       if (lane.isOfCommits) this.#commitCost += request.cost;
       if (Array.isArray(call.pacing))
         for (const other of call.pacing) if (other.isWaiting) other.lane.queue.add(other, true);
@@ -226,7 +229,7 @@ export class SendWindow {
     if (isOfCommits) this.#commitCost -= request.cost;
     // The quick reads of transactions would widen the window for their commits, which are the scarce part.
     const counts = request.isSent && (isOfCommits || this.#commitCost < this.#window.limit / 4);
-    this.#window.leave(request.slot, counts ? Math.max(0, this.#runningMs - request.passedAtRunningMs) : null);
+    this.#window.leave(request.slot, counts ? Math.max(0, this.#runningMs - request.slot.atMs) : null);
     request.slot = null;
     this.#coveredCount--;
     if (request.isSent) this.#answeredAtMs = this.#nowMs;
@@ -257,13 +260,13 @@ export class SendWindow {
     for (const lane of this.#lanes) {
       const request = lane.queue.next(
         this.#nowMs,
-        sending.refusalMs + 2 * Math.max(lane.responseMs, this.#window.targetMs),
+        sending.refusalMs + 2 * Math.max(lane.responseMs, this.#window.steadyTargetMs),
       );
       if (request === undefined || !lane.hasRoomFor(request)) continue;
       if (request.call === undefined) return request;
       const isStarted = request.call.pacing === 'started';
       const { cost, deadlineAtMs } = request;
-      const hasRoom = this.#window.hasRoomFor(cost) || this.#window.widenFor(cost, deadlineAtMs - this.#nowMs);
+      const hasRoom = this.#window.admits(cost, deadlineAtMs - this.#nowMs);
       if (!hasRoom || isNodeSilent) {
         this.#isFull = true;
         isReserved ||= isStarted && request.cost <= windowBounds.min;

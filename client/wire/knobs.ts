@@ -52,8 +52,6 @@ export const knobTable = {
     slotMs: [125, 50, 250],
     /** The last votes get this multiple of a majority's time, because a second round also costs flushes. */
     waitFactor: [2, 1, 4],
-    /** A vote that takes more than this multiple of the usual time has met a pause, which should not prolong the wait. */
-    spreadMax: [4, 1, 8],
     /** A smaller gain is not worth the extra flushes of another path. */
     gainMs: [0.05, 0, 0.5],
     /** The same for long times. Reports of delays are no more precise either. */
@@ -138,6 +136,8 @@ export const knobTable = {
     weakMs: [60_000, 5_000, 60_000],
     /** If the overload has followed the calls, another trial would only disturb them. */
     retryMs: [600_000, 10_000, 600_000],
+    /** A test of a link sends the traffic of so much time: far more than a round trip, and too little to make a peer late. */
+    testMs: [100, 75, 150],
     /** No trial sends calls to another region. */
     distanceMsMax: [10, 5, 50],
   },
@@ -161,18 +161,6 @@ export const knobTable = {
     /** Conflicts that are further apart cost less than the move. */
     meetingsWindowMs: [1_000, 500, 2_000],
   },
-  demand: {
-    /** The time constant of the usual rate. A flood fills a window long before it has become usual. */
-    memoryMs: [1_000, 500, 2_000],
-    /** Random arrivals rarely exceed this multiple of their rate for long. */
-    factor: [2, 1.5, 3],
-    /** Callers that were answered together return together, with the work of so much time. */
-    burstMs: [100, 50, 250],
-    /** At a low rate, so many more requests can arrive together by chance. */
-    burstRequests: [4, 2, 8],
-    /** Usual work passes a full window only if it would meet its deadline at this share of its rate. */
-    worstShare: [0.25, 0.1, 0.5],
-  },
   window: {
     /** A new window holds what even a narrow link carries within a second. */
     firstBytes: [24_576, 16_384, 32_768],
@@ -188,26 +176,28 @@ export const knobTable = {
     earlierFlushes: [2, 1, 3],
     /** A commit can take two rounds, and each can wait for an earlier flush. */
     latencyFactor: [4, 3, 5],
-    /** A drain costs a whole commit, so a longer latency makes the period longer in proportion. */
-    latencyMsPerPeriod: [150, 100, 300],
+    /** A drain costs a whole commit, so drains are at least so many target delays apart. */
+    targetsPerDrain: [5, 3, 8],
+    /** Requests that enter within this time probably share a batch. */
+    togetherMs: [5, 2, 10],
     /** A delay that may be a queue raises the target by at most this much. */
     extraMsMax: [200, 100, 300],
-    /** A delay that remains at the smallest window has another cause, such as a checkpoint, which lasts about this long. */
-    slackDecayMs: [2_000, 1_000, 4_000],
+    /** A delay that remains at the smallest window may come from a checkpoint, which lasts about this long. */
+    memoryMs: [2_000, 1_000, 4_000],
   },
   wideStart: {
     /** The bytes that an ordinary link carries in a millisecond. */
     perDistanceMs: [8_000, 2_000, 12_000],
-    /** The same for an ordinary disk. */
-    perFlushMs: [2_000, 1_000, 4_000],
+    /** The same for an ordinary disk, which may be the cause of any other latency. */
+    perLatencyMs: [2_000, 1_000, 4_000],
     /** Growth reaches the largest window from here in two rounds. */
     bytesMax: [1_048_576, 262_144, 2_097_152],
-    /** Shorter latencies allow enough rounds without a wide start. */
-    latencyMsMin: [20, 10, 40],
     /** A wide start is a guess. Even at this rate, it must complete before the deadline. */
     worstBytesPerMs: [50, 25, 75],
-    /** A start that was too wide falls to this share of what has completed in time, so that its queue drains. */
-    provenShare: [0.8, 0.5, 0.9],
+    /** Usual work may count on this share of the rate that has been served, if that is more. */
+    worstShare: [0.25, 0.1, 0.5],
+    /** Random arrivals rarely exceed this multiple of their rate for long. */
+    usualFactor: [2, 1.5, 3],
     /** There is no wide start for so long after congestion, because overload comes in waves. */
     restMs: [60_000, 10_000, 60_000],
   },
@@ -224,10 +214,6 @@ export const knobTable = {
     writeStuckAfterMs: [5_000, 3_000, 8_000],
     /** A shorter queue is a burst. The state also outlasts the queue by twice this long, so that it does not flap. */
     overloadedAfterMs: [1_000, 500, 2_000],
-    /** Traffic is summed over several heartbeats. */
-    quietMs: [1_000, 500, 2_000],
-    /** So little traffic causes no queue, so a long round trip means that the links have become longer. */
-    quietBytesMax: [4_096, 2_048, 8_192],
   },
   intake: {
     /** The intake from older clients halves with each tick that is later than this, which is most of the target. */

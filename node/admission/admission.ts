@@ -7,7 +7,6 @@ import { knobs } from '../../client/wire/knobs.ts';
 import { addNames } from '../../client/wire/messages/fields.ts';
 import { Tag, type Failed } from '../../client/wire/messages/messages.ts';
 import type { TunedValue } from '../../client/wire/messages/tuning.ts';
-import { isMuchSlower, type Delay } from '../../client/wire/transport/delay-estimate.ts';
 import { windowBounds } from '../../client/wire/transport/delay-window.ts';
 import { Account } from './account.ts';
 import { Gate, type GateOptions } from './gate.ts';
@@ -20,12 +19,9 @@ export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly distanceMs: () => number;
   /** The present round trip to a majority, which queues can lengthen. */
   readonly roundTripMs: () => number;
-  /** The total that this node has sent per link or written to its journal. */
-  readonly trafficBytes: () => number;
-  /** The bounds of this node's recent flushes. */
-  readonly flushMs: () => Delay;
-  /** The time within which half of the other nodes flush. A commit needs them even if this node's disk is quick. */
-  readonly majorityFlushMs: () => number;
+  /** The steady part of a flush, here or on half of the other nodes. A commit needs them even if this node's disk is quick. */
+  readonly flushMs: () => number;
+  readonly isAnotherOverloaded: () => boolean;
   readonly isWritingInBackground: () => boolean;
   /** The longest flush that another node reports. */
   readonly peerFlushMs: () => number;
@@ -48,9 +44,6 @@ export class Admission {
   /** Rises while requests wait, and falls while none does. */
   #pressureMs = 0;
   #intakeShare = 1;
-  #traffic = { atMs: 0, bytes: 0 };
-  #quietRoundTripMs = 0;
-  #quietFlushMs = Number.POSITIVE_INFINITY;
   #steadyFlushMs = 0;
   #overloadedSinceMs: number | null = null;
 
@@ -121,36 +114,18 @@ export class Admission {
     return false;
   }
 
-  /** Under load, round trips and flushes are long because they queue. So only those of a quiet node count without proof. */
-  #measureLatency(): void {
-    const { nowMs, roundTripMs, flushMs, trafficBytes } = this.#options;
-    const { window } = this.writes;
-    const [lowMs, highMs] = flushMs();
-    const presentMs = roundTripMs();
-    this.#quietRoundTripMs = Math.min(this.#quietRoundTripMs, presentMs);
-    this.#quietFlushMs = Math.min(this.#quietFlushMs, highMs);
-    window.flushMs = Math.min(this.#quietFlushMs, lowMs);
-    this.reads.window.steadyMs = presentMs;
-    // Background writes lengthen flushes even at the smallest window. But the load has caused them, so they are no latency.
-    const ceilingMs = this.#options.isWritingInBackground() ? this.#steadyFlushMs : Infinity;
-    this.#steadyFlushMs = Math.min(ceilingMs, Math.max(lowMs, this.#options.majorityFlushMs()));
-    window.steadyMs = this.#steadyFlushMs + presentMs;
-    if (this.slowWrites.isInUse) this.slowWrites.window.flushMs = Math.max(lowMs, this.#options.peerFlushMs());
-    if (nowMs() - this.#traffic.atMs < tuning.quietMs) return;
-    const bytes = trafficBytes();
-    const isCongested = this.reads.window.isCongested || window.isCongested;
-    if (!isCongested && Math.abs(bytes - this.#traffic.bytes) <= tuning.quietBytesMax)
-      [this.#quietRoundTripMs, this.#quietFlushMs] = [presentMs, highMs];
-    this.#traffic = { atMs: nowMs(), bytes };
-  }
-
   tick(): void {
-    const { nowMs, wallMs } = this.#options;
-    this.#measureLatency();
-    const bestMs = this.#options.distanceMs();
-    const distanceMs = isMuchSlower(this.#quietRoundTripMs, bestMs) ? this.#quietRoundTripMs : bestMs;
+    const { nowMs, wallMs, distanceMs, roundTripMs, flushMs, isWritingInBackground } = this.#options;
+    // Background writes lengthen flushes even at the smallest window. But the load has caused them, so they are no latency.
+    this.#steadyFlushMs = Math.min(flushMs(), isWritingInBackground() ? this.#steadyFlushMs : Infinity);
+    this.reads.window.isShared = this.#options.isAnotherOverloaded();
+    this.writes.window.isShared = this.reads.window.isShared || isWritingInBackground();
+    this.reads.window.steadyMs = roundTripMs();
+    this.writes.window.steadyMs = this.reads.window.steadyMs + this.#steadyFlushMs;
+    if (this.slowWrites.isInUse)
+      this.slowWrites.window.steadyMs = this.writes.window.steadyMs + this.#options.peerFlushMs();
     for (const gate of this.gates) {
-      gate.window.distanceMs = distanceMs;
+      gate.window.distanceMs = distanceMs();
       gate.tick(wallMs(), gate.isInUse ? this.#options.linkQueueMs() : 0);
     }
     const isLate = nowMs() - this.#tickedAtMs > this.#options.tickIntervalMs + intake.lagMsMax;

@@ -37,8 +37,8 @@ export class Ticket implements Share {
   readonly queuedAtMs: number;
   state: State = 'new';
   startedAtMs = 0;
+  /** Null if it runs in the reserve. */
   slot: Slot | null = null;
-  usesReserve = false;
   runningIndex = 0;
 
   constructor(gate: Gate, work: Work, nowMs: number) {
@@ -104,6 +104,8 @@ export class Gate {
 
   constructor(options: GateOptions) {
     this.#options = options;
+    // Otherwise stuck work would keep raising the target by which it is judged.
+    this.window.latencyMsMax = options.stuckAfterMs;
   }
 
   get isInUse(): boolean {
@@ -116,7 +118,7 @@ export class Gate {
 
   /** Under load, a request is started only with this much time left. */
   get neededMs(): number {
-    return 1.5 * Math.min(this.#slowMs, 2 * this.window.targetMs);
+    return 1.5 * Math.min(this.#slowMs, 2 * this.window.steadyTargetMs);
   }
 
   get longestWaitMs(): number {
@@ -129,14 +131,11 @@ export class Gate {
     const { account, cost } = work;
     const ticket = new Ticket(this, work, this.#options.nowMs());
     account.demand += cost;
-    const hasRoom = this.window.hasRoomFor(cost) || this.window.widenFor(cost, work.deadlineAtMs - ticket.queuedAtMs);
+    const hasRoom = this.window.admits(cost, work.deadlineAtMs - ticket.queuedAtMs);
     const isDoubtful = this.window.isHalfFull && work.deadlineAtMs - ticket.queuedAtMs < this.neededMs;
     if (this.#queue.isEmpty && !isDoubtful && hasRoom) this.#run(ticket, ticket.queuedAtMs);
-    else if (isLight(work) && cost <= this.#reserveLeft) {
-      ticket.usesReserve = true;
-      this.#reserveLeft -= cost;
-      this.#run(ticket, ticket.queuedAtMs);
-    } else if (
+    else if (isLight(work) && cost <= this.#reserveLeft) this.#run(ticket, ticket.queuedAtMs, true);
+    else if (
       this.#waitingBytes >= withinMemory(waitingBytesMax.total) &&
       account.waitingBytes >= waitingBytesMax.perClient
     ) {
@@ -192,11 +191,12 @@ export class Gate {
     if (!this.#queue.isEmpty) this.#serveSoon();
   }
 
-  #run(ticket: Ticket, nowMs: number): void {
+  #run(ticket: Ticket, nowMs: number, usesReserve = false): void {
     invariant(ticket.state === 'new' || ticket.state === 'waiting', 'a request is admitted twice', ticket.state);
     ticket.state = 'running';
     ticket.startedAtMs = nowMs;
-    if (!ticket.usesReserve) ticket.slot = this.window.enter(ticket.cost);
+    if (usesReserve) this.#reserveLeft -= ticket.cost;
+    else ticket.slot = this.window.enter(ticket.cost, nowMs);
     ticket.account.running++;
     ticket.runningIndex = this.#running.push(ticket) - 1;
   }
@@ -211,8 +211,8 @@ export class Gate {
     if (last !== ticket) this.#running[last.runningIndex] = last;
     ticket.account.running--;
     if (delayMs !== null) this.#slowMs += (delayMs - this.#slowMs) / (delayMs > this.#slowMs ? 2 : 32);
-    if (ticket.usesReserve) this.#reserveLeft += ticket.cost;
-    if (slot !== null) this.window.leave(slot, delayMs, isAtypical);
+    if (slot === null) this.#reserveLeft += ticket.cost;
+    else this.window.leave(slot, delayMs, isAtypical);
     if (!this.#queue.isEmpty) this.#serveSoon();
   }
 
@@ -240,7 +240,7 @@ export class Gate {
     this.#isServingDue = false;
     this.#queue.serve(nowMs, 3 * this.window.delayMs, (ticket) => {
       if (ticket.deadlineAtMs - nowMs < this.neededMs) ticket.state = 'hopeless';
-      else if (this.window.hasRoomFor(ticket.cost)) {
+      else if (this.window.admits(ticket.cost, ticket.deadlineAtMs - nowMs)) {
         this.#countWaiting(ticket, -1);
         this.#run(ticket, nowMs);
         ticket.work.start();

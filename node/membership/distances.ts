@@ -15,8 +15,8 @@ export class MeasuredDistances implements Distances, Measured {
   /** How late a busy process may read the answer to a heartbeat that it sent on time. */
   busyLagMs = 0;
   #sickness: UnhealthyMember | undefined;
-  #busyShare = 0;
-  #stalledShare = 0;
+  busyShare = 0;
+  stalledShare = 0;
   #isAside = false;
   measurements = 0;
   readonly #self: string;
@@ -59,8 +59,8 @@ export class MeasuredDistances implements Distances, Measured {
 
   get strain(): Strain {
     const { share = 1, fault = null } = this.#sickness ?? {};
-    const uselessShare = isOutage(fault) ? 1 : Math.max(this.#stalledShare, 1 - share);
-    return { busyPercent: Math.round(100 * this.#busyShare), uselessPercent: Math.round(100 * uselessShare) };
+    const uselessShare = isOutage(fault) ? 1 : Math.max(this.stalledShare, 1 - share);
+    return { busyPercent: Math.round(100 * this.busyShare), uselessPercent: Math.round(100 * uselessShare) };
   }
 
   queueingMs(node: string): number {
@@ -75,11 +75,6 @@ export class MeasuredDistances implements Distances, Measured {
   reportHealth(sickness: UnhealthyMember | undefined): void {
     if (this.#sickness !== sickness) this.measurements++;
     this.#sickness = sickness;
-  }
-
-  reportProcess(busyShare: number, stalledShare: number): void {
-    this.#busyShare = busyShare;
-    this.#stalledShare = stalledShare;
   }
 
   reportAside(isAside: boolean): void {

@@ -41,8 +41,6 @@ export type Fitness = Pick<MemberHealth, 'faultOf' | 'isLinkBroken'>;
 
 type ConditionMessage = MessageOf<typeof Tag.condition>;
 
-const medianOf = (values: number[]): number => values.sort((a, b) => a - b)[(values.length - 1) >> 1] ?? 0;
-
 export class MemberHealth {
   readonly inputs: HealthInputs = { isOverloaded: () => false, isResyncStalled: () => false };
   /** Receives each stretch of a member's time, as this node has judged it. */
@@ -132,7 +130,7 @@ export class MemberHealth {
   mayBeLoad(id: string): boolean {
     // Nodes of lower levels do not report their load.
     if (this.#options.levels.current < levelOfHealth) return true;
-    return !this.#isFarSlower(id) && this.#isAnotherOverloaded(id);
+    return !this.#isFarSlower(id) && this.isAnotherOverloaded(id);
   }
 
   /** How long the member's flushes take at present, by its own report. */
@@ -141,7 +139,7 @@ export class MemberHealth {
     return (id === topology.self ? store.diskHealth.flush.bounds : peers.sessions.get(id)?.delays.get(id))?.[1];
   }
 
-  #isAnotherOverloaded(id: string): boolean {
+  isAnotherOverloaded(id: string): boolean {
     return this.#options.topology.serving.some((other) => {
       const { isOverloaded, ownFault } = this.#conditionOf(other);
       return other !== id && isOverloaded && !isOutage(ownFault);
@@ -158,9 +156,7 @@ export class MemberHealth {
     // The requests of its own clients can delay the answers of one member alone.
     if (ownFault !== 'slow-disk' && isOverloaded) return false;
     const answerMsOf = (node: string): number | undefined =>
-      node === topology.self
-        ? this.#typicalMs(({ roundTripMs }) => roundTripMs)
-        : peers.sessions.get(node)?.roundTripMs;
+      node === topology.self ? this.typicalMs(({ roundTripMs }) => roundTripMs) : peers.sessions.get(node)?.roundTripMs;
     const msOf = ownFault === 'slow-disk' ? this.flushMsOf.bind(this) : answerMsOf;
     const ownMs = msOf(id) ?? 0;
     if (ownMs < knobs.late.msMinInOverload) return false;
@@ -215,11 +211,11 @@ export class MemberHealth {
   readonly #complains = (id: string): boolean => this.#conditionOf(id).complaints.size > 0;
 
   /** The median over the peers. Those that are out would make their own sickness the norm. */
-  #typicalMs(msOf: (session: Session, id: string) => number): number {
+  typicalMs(msOf: (session: Session, id: string) => number): number {
     const { topology, peers } = this.#options;
     const values: number[] = [];
     for (const [id, session] of peers.sessions) if (!topology.out.includes(id)) values.push(msOf(session, id));
-    return medianOf(values);
+    return values.sort((a, b) => a - b)[(values.length - 1) >> 1] ?? 0;
   }
 
   #ownFault(): HealthFault | null {
@@ -227,11 +223,11 @@ export class MemberHealth {
     const { isRejecting, journalMs, tableMs, lastFlushMs } = store.diskHealth.writes;
     const { readMs } = store.cold.pages.loader;
     const isQuick = Math.max(journalMs, tableMs, lastFlushMs, readMs) <= knobs.late.msMin;
-    const typicalMs = isQuick ? 0 : this.#typicalMs(({ delays }, id) => delays.get(id)?.[1] ?? 0);
+    const typicalMs = isQuick ? 0 : this.typicalMs(({ delays }, id) => delays.get(id)?.[1] ?? 0);
     const limitMs = lateAfterMs(typicalMs, this.#conditionOf(topology.self).isOverloaded);
     // A slice of a checkpoint can have megabytes, and gets only a part of a saturated disk. Votes do not wait for it. If
     // the table really hangs, the load fills the overlay, and the store refuses writes.
-    if (!isQuick && store.admission.refusal === null && this.#isAnotherOverloaded(topology.self))
+    if (!isQuick && store.admission.refusal === null && this.isAnotherOverloaded(topology.self))
       this.#tableExcusedAtMs = this.#lookedAtMs;
     const unexcusedTableMs = Math.min(tableMs, this.#lookedAtMs - this.#tableExcusedAtMs);
     if (
@@ -264,7 +260,7 @@ export class MemberHealth {
     for (const node of topology.active) {
       const record = peers.records.of(node);
       if (record.delayMs > knobs.late.msMin)
-        typicalMs ??= this.#typicalMs(({ roundTripMs }, id) => roundTripMs - peers.records.of(id).distanceMs);
+        typicalMs ??= this.typicalMs(({ roundTripMs }, id) => roundTripMs - peers.records.of(id).distanceMs);
       if (node !== topology.self) record.verdict = verdictOf(record, typicalMs ?? 0, acknowledgeMs);
       const fault = node === topology.self ? ownFault : faultIn(record.verdict);
       const { health, session } = record;

@@ -218,11 +218,6 @@ export class Peers implements Outbox, LevelListener {
     }));
   }
 
-  /** The mean over the open sessions. It can fall when one opens or closes. */
-  get sentBytesPerLink(): number {
-    return [...this.#sessions.values()].reduce((sum, { sentBytes }) => sum + sentBytes / this.#sessions.size, 0);
-  }
-
   /** Messages that were given to sessions with other nodes so far, by the names of their tags. */
   get sent(): Record<string, number> {
     const counts: Record<string, number> = {};

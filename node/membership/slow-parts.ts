@@ -1,8 +1,7 @@
 /** Finds the slow links and the slow disk of this node, for `dtp status`. */
 import { knobs } from '../../client/wire/knobs.ts';
 import type { SlowPart } from '../../client/wire/transport/delay-report.ts';
-import { isMuchSlower, nthLeast } from '../../client/wire/transport/delay-estimate.ts';
-import type { Session } from '../../client/wire/transport/session.ts';
+import { isMuchSlower } from '../../client/wire/transport/delay-estimate.ts';
 import type { PeerRecords } from './peer-records.ts';
 
 export class SlowParts {
@@ -15,22 +14,6 @@ export class SlowParts {
 
   constructor(records: PeerRecords) {
     this.#records = records;
-  }
-
-  /** The present round trip within which half of the other nodes answer. It can include a standing queue. */
-  get majorityMs(): number {
-    return this.#medianMs(({ distance }) => distance[0]);
-  }
-
-  /** The same for their flushes. */
-  get majorityFlushMs(): number {
-    return this.#medianMs(({ delays }, peer) => delays.get(peer)?.[0] ?? 0);
-  }
-
-  #medianMs(msOf: (session: Session, peer: string) => number): number {
-    const values: number[] = [];
-    this.#records.forEach(({ session }, peer) => session !== null && values.push(msOf(session, peer)));
-    return values.length === 0 ? 0 : nthLeast(values, Math.ceil(values.length / 2));
   }
 
   get status(): SlowPart[] {

@@ -3,10 +3,12 @@
  * evacuated, but calls are better off elsewhere. Both rules compare it with the other nodes.
  *
  * - It stalls far more than another node: its timers are late although it hardly works, so its load is not the cause.
- * - It alone is overloaded, and its processor is far busier than theirs, or its links are the limit. Only calls show
+ * - It alone is overloaded, and its processor is far busier than theirs, or a link between them is far wider than its own. Only calls show
  *   whether another node does better. If the overload follows the calls, it takes them back.
  */
 import { knobs } from '../../client/wire/knobs.ts';
+import { levelOfLinkTests, linkTestBytesMax } from '../../client/wire/messages/healing-messages.ts';
+import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
 import { isMuchSlower } from '../../client/wire/transport/delay-estimate.ts';
 import type { OwnPauses } from '../own-pauses.ts';
 import type { Log } from '../runtime/runtime.ts';
@@ -21,7 +23,8 @@ export interface StepAsideOptions {
   readonly busyShare: () => number;
   readonly log: Pick<Log, 'info'>;
   readonly topology: Pick<Topology, 'self' | 'view'>;
-  readonly peers: Pick<Peers, 'records' | 'distances'>;
+  readonly peers: Pick<Peers, 'records' | 'distances' | 'send'>;
+  readonly levels: { readonly current: number };
   readonly health: Pick<MemberHealth, 'inputs' | 'mayBeLoad'>;
 }
 
@@ -36,6 +39,8 @@ export class StepAside {
   /** In the last window, whether or not load was the cause. */
   #hasPaused = false;
   #nextTrialAtMs = 0;
+  /** Of all links together: the total, and the rate in the last window. */
+  #traffic = { bytes: 0, perMs: 0 };
 
   constructor(options: StepAsideOptions) {
     this.#options = options;
@@ -77,18 +82,32 @@ export class StepAside {
     peers.distances.reportAside(this.#aside !== null);
   }
 
+  onTestLink(from: string, [, to, bytes, msMax]: MessageOf<typeof Tag.testLink>): void {
+    const { peers, nowMs } = this.#options;
+    const untilMs = nowMs() + msMax;
+    peers.send(to, [Tag.padding, new Uint8Array(Math.min(linkTestBytesMax, bytes))]);
+    peers.records.get(to)?.session?.whenHeard(() => nowMs() <= untilMs && peers.send(from, [Tag.linkIsQuick]));
+  }
+
+  onLinkIsQuick(): void {
+    if (this.#isOverloadedAlone) this.#stayAside('overloaded', this.#options.nowMs(), knobs.stepAside.weakMs);
+  }
+
   #endWindow(nowMs: number): void {
     const { peers, busyShare } = this.#options;
     const { sinceMs, lateMs, longestMs } = this.#window;
     const [late, busy] = [lateMs / (nowMs - sinceMs), busyShare()];
     this.#window = { sinceMs: nowMs, lateMs: 0, longestMs: 0 };
+    const bytes = this.#others.reduce((sum, { session }) => sum + session!.trafficBytes, 0);
+    this.#traffic = { bytes, perMs: Math.max(1, Math.abs(bytes - this.#traffic.bytes) / (nowMs - sinceMs)) };
     this.#hasPaused = late >= knobs.stepAside.stalledShareMin;
     // Its own work may have delayed the timers, or have used up its quota.
     const mayBeLoad = busy > Math.min(late, 1 - late) / 2;
     this.#stalledShares.shift();
     this.#stalledShares.push(mayBeLoad ? 0 : late);
     peers.distances.busyLagMs = busy < 0.5 ? 0 : 2 * longestMs;
-    peers.distances.reportProcess(busy, this.#meanStalledShare);
+    peers.distances.busyShare = busy;
+    peers.distances.stalledShare = this.#meanStalledShare;
   }
 
   #stayAside(why: Cause, nowMs: number, forMs: number): void {
@@ -99,18 +118,44 @@ export class StepAside {
     this.#aside.untilMs = nowMs + forMs;
   }
 
-  #tryIfWeak(nowMs: number): void {
+  get #isOverloadedAlone(): boolean {
     const { topology, health } = this.#options;
-    const { weakAfterMs, weakMs } = knobs.stepAside;
-    const isWeak =
+    return (
       health.inputs.isOverloaded() &&
       !health.mayBeLoad(topology.self) &&
-      this.#mayBeWeakest &&
       this.#hasNearMajority &&
       // Otherwise the overload may have come with the calls of another node.
-      !this.#others.some(({ asksToBeAvoided }) => asksToBeAvoided);
-    if (!isWeak) this.#nextTrialAtMs = Math.max(this.#nextTrialAtMs, nowMs + weakAfterMs);
-    else if (nowMs >= this.#nextTrialAtMs) this.#stayAside('overloaded', nowMs, weakMs);
+      !this.#others.some(({ asksToBeAvoided }) => asksToBeAvoided)
+    );
+  }
+
+  /** All replicas write the same data, so a disk is no reason to move calls. */
+  #tryIfWeak(nowMs: number): void {
+    const { strain, busyLagMs } = this.#options.peers.distances;
+    const { weakAfterMs, weakMs, busyLead, ratio } = knobs.stepAside;
+    if (!this.#isOverloadedAlone) this.#nextTrialAtMs = Math.max(this.#nextTrialAtMs, nowMs + weakAfterMs);
+    if (nowMs < this.#nextTrialAtMs) return;
+    if (strain.busyPercent > busyLead + ratio * this.#busyPercentOfOthers) this.#stayAside('overloaded', nowMs, weakMs);
+    // To a busy process, all links look slow.
+    else if (busyLagMs === 0) this.#testLinkOfOthers(nowMs);
+  }
+
+  /** The links between the other nodes are idle, so only a test tells whether they would carry more. */
+  #testLinkOfOthers(nowMs: number): void {
+    const { peers, levels } = this.#options;
+    const { testMs, ratio, holdMs } = knobs.stepAside;
+    const [one, other] = this.#others
+      .filter(({ session, usualRoundTripMs }) => isMuchSlower(session!.roundTripMs, usualRoundTripMs))
+      .sort((a, b) => a.usualRoundTripMs - b.usualRoundTripMs)
+      .map(({ session }) => session!);
+    // One slow link may be the fault of its other end.
+    if (other === undefined) return;
+    if (levels.current < levelOfLinkTests) return this.onLinkIsQuick();
+    this.#nextTrialAtMs = nowMs + holdMs;
+    const perMs = this.#traffic.perMs / 2;
+    const ms = Math.min(testMs, linkTestBytesMax / perMs);
+    const msMax = ms / ratio + peers.records.of(other.peer.nodeId!).usualRoundTripMs;
+    peers.send(one!.peer.nodeId!, [Tag.testLink, other.peer.nodeId!, Math.ceil(ms * perMs), Math.ceil(msMax)]);
   }
 
   #judgeTrial(aside: { untilMs: number }, nowMs: number): void {
@@ -120,23 +165,6 @@ export class StepAside {
     if (peers.distances.strain.busyPercent > Math.max(this.#busyPercentOfOthers, busyLead))
       aside.untilMs = Math.max(aside.untilMs, nowMs + holdMs);
     else if (health.mayBeLoad(topology.self)) [aside.untilMs, this.#nextTrialAtMs] = [nowMs, nowMs + retryMs];
-  }
-
-  /** All replicas write the same data, so a disk is no reason to move calls. One slow link may be the fault of its other end. */
-  get #mayBeWeakest(): boolean {
-    const { strain, busyLagMs } = this.#options.peers.distances;
-    if (strain.busyPercent > knobs.stepAside.busyLead + knobs.stepAside.ratio * this.#busyPercentOfOthers) return true;
-    const queueing = [...this.#options.peers.records].filter(([id, { session, usualRoundTripMs }]) => {
-      if (session === null) return false;
-      // If the peer's quickest link is as slow, the whole network is.
-      const quickestMs = Math.min(...[...session.delays].map(([node, [, ms]]) => (node === id ? Infinity : ms)));
-      return isMuchSlower(
-        session.roundTripMs,
-        Math.max(usualRoundTripMs, Number.isFinite(quickestMs) ? quickestMs : 0),
-      );
-    });
-    // To a busy process, all links look slow.
-    return busyLagMs === 0 && queueing.length >= 2;
   }
 
   get #others(): PeerRecord[] {

@@ -1,5 +1,7 @@
 /** Slow replicas, stalling nodes and recoveries under load. Each simulation also checks the protocol, and that replicas converge. */
 import { describe, expect, it } from 'vitest';
+import { inSimulation } from '../../bench/overload/simulated.ts';
+import { rateOf } from '../../bench/overload/traffic.ts';
 import { describeTuning } from '../../client/cli/output/tuning-text.ts';
 import { diagnose } from '../../client/diagnosis/diagnose.ts';
 import { routerOf } from '../../client/router-of.ts';
@@ -255,6 +257,14 @@ it('calls leave a node whose links are too narrow for them', () =>
     simulation.cluster.limit(['n1'], { linkBytesPerSecond: 60_000 });
     await write(simulation, 8_000);
     expect(coordinatorOf(simulation)).toBe('n2');
+  }));
+
+it('no node steps aside if all links are too narrow', () =>
+  inSimulation({ nodes: 3, clients: 1, timeoutMs: 3_000, resource: 'link', workload: 'large-put' }, async (subject) => {
+    const events = new Set<string>();
+    subject.world.onLog = (_host, event) => events.add(event);
+    await rateOf(subject, 100, 6_000);
+    expect([...events]).not.toContain('this node steps aside');
   }));
 
 it('groups with two slow disks do not hold up the commits of the other groups', () =>

@@ -1,11 +1,25 @@
 /** The messages with which a cluster replaces absent members (PROTOCOL.md, *Self-healing*). */
 import { limits } from '../limits.ts';
-import { atMost, bool, check, epoch, message, name, orNull, partitionList, request, uint } from './field-types.ts';
+import {
+  atMost,
+  bool,
+  bytes,
+  check,
+  epoch,
+  message,
+  name,
+  orNull,
+  partitionList,
+  request,
+  uint,
+} from './field-types.ts';
 import { healthFaults, type HealthFault } from './health.ts';
 
 export const levelOfHealing = 4;
 /** From this level on, nodes share what they observe, and heal members that are connected but unhealthy. */
 export const levelOfHealth = 5;
+export const levelOfLinkTests = 6;
+export const linkTestBytesMax = 2 ** 20;
 
 /** Maintenance that is forgotten must not turn self-healing off for good. */
 export const maintenanceMsMax = 30 * 86_400_000;
@@ -38,6 +52,10 @@ export const healingMessages = {
     ['isOverloaded', bool],
     ['complaints', atMost(limits.membersMax, name, uint, fault)],
   ),
+  /** Asks the receiver to time so many bytes of `padding` to the node `to`. It answers `linkIsQuick` if they take at most `msMax`. */
+  testLink: message(310, ['to', name], ['bytes', uint], ['msMax', uint]),
+  padding: message(311, ['bytes', bytes]),
+  linkIsQuick: message(312),
 
   /* Between client and node */
   /** Suspends self-healing for these members; 0 resumes it. The answer is `statusIs`, with only `maintenance`. */

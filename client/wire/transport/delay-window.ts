@@ -10,14 +10,13 @@
  * hide that delay. So a full window periodically drains and times one request alone, as BBR does. The periods follow the
  * wall clock, so that windows which share a bottleneck drain together.
  *
- * A longer delay counts as latency in two cases: it has jumped while work arrives at its usual rate, or even the smallest
- * window has not shortened it. It stops counting as soon as a request is quicker.
+ * Latency can also rise at any time, so one request is always timed while it is in flight. The work ahead of it explains
+ * only so much delay. The rest is latency, which no narrower window would shorten. It raises the target until a request is quicker.
  *
- * Growth takes round trips, which a burst cannot afford on long links or slow disks. So until a window meets congestion, it
- * starts at what an ordinary link carries during the known latency, and grows faster.
+ * Growth takes round trips, which calls cannot afford on long links or slow disks. So until a window meets congestion, it
+ * also admits what its usual rate, or an ordinary link or disk, carries during the latency.
  */
 import { knobs } from '../knobs.ts';
-import { Demand } from './demand.ts';
 
 /** Work is measured in bytes. Each key counts this much more, for the processor time that it takes. */
 export const costPerKey = 256;
@@ -32,6 +31,7 @@ export interface Slot {
   readonly cost: number;
   /** The work in flight once the request had entered. */
   readonly load: number;
+  readonly atMs: number;
   readonly isProbe: boolean;
 }
 
@@ -40,27 +40,30 @@ export class DelayWindow {
   queueMs: number;
   /** A delay that some requests are known to have without load, although the quickest do not. */
   distanceMs = 0;
-  /** The duration of a flush without load, if the requests need one. */
-  flushMs = 0;
-  /** The steady part of the present flushes and round trips. It is latency only if a narrow window does not shorten it. */
+  /** The steady part of the present flushes and round trips, which can include a standing queue. */
   steadyMs = 0;
-  /** A delay that the load was found not to cause. */
-  #provenLatencyMs = 0;
-  readonly #demand = new Demand();
+  /** An upper bound of the latency, if another measure gives one. */
+  latencyMsMax = Number.POSITIVE_INFINITY;
+  /** Other work may fill the bottleneck, so the window assumes no rate that it has not seen. */
+  isShared = false;
+  /** The part of the delay that the load does not explain. */
+  #latencyMs = 0;
+  /** The request that is timed while in flight. Its `load` includes those that entered with it, which share its batch. */
+  #timed: { readonly slot: Slot; load: number; readonly perMs: number; readonly mayJump: boolean } | null = null;
   #limit = tuning.firstBytes;
   #inFlight = 0;
   /** One large request may be in flight beside the window, so that it neither starves nor blocks small ones. */
   #oversize: Slot | null = null;
-  /** The completed work, which decays with the target as its time constant. */
-  #completed = 0;
+  /** The rate of completed work, with the target as its time constant. */
+  #servedPerMs = 0;
+  #servedAtMs = 0;
+  /** The largest request that has recently been served. */
+  #usualCost = 0;
   #slackMs = 0;
   #congestedAtMs = Number.NEGATIVE_INFINITY;
-  /** 0 if the latency is short. */
-  #wideLimit = 0;
-  /** A long latency allows few rounds a second, so each has to widen the window more. */
-  #gain = 1;
-  #hadRoomAtMs = Number.NEGATIVE_INFINITY;
-  #decayedAtMs = 0;
+  #fullAtMs = Number.NEGATIVE_INFINITY;
+  #drainedAtMs = 0;
+  #nowMs = 0;
   #delayMs = 0;
   #period = 0;
   /** The least delays of this period and of the one before. */
@@ -74,7 +77,7 @@ export class DelayWindow {
   }
 
   get limit(): number {
-    return Math.min(this.#limit, Math.max(tuning.idleBytesMax, this.#wideLimit) + this.#gain * this.#completed);
+    return Math.min(this.#limit, tuning.idleBytesMax + this.#gain * this.#servedPerMs * this.targetMs);
   }
 
   /** The mean delay of recent requests. */
@@ -83,39 +86,64 @@ export class DelayWindow {
   }
 
   get targetMs(): number {
-    const baseMs = Math.max(this.distanceMs, Math.min(this.#leastMs, this.#earlierLeastMs));
-    const extraMs = Math.max(this.#slackMs, Math.min(tuning.extraMsMax, tuning.earlierFlushes * baseMs));
-    return (
-      this.queueMs +
-      Math.max(
-        baseMs + extraMs,
-        (1 + tuning.earlierFlushes) * this.flushMs,
-        tuning.latencyFactor * this.#provenLatencyMs,
-      )
-    );
+    return this.#targetWith(this.#latencyMs);
   }
 
-  get #latencyMs(): number {
-    return Math.max(this.flushMs, this.#provenLatencyMs);
+  /** For giving requests up. A latency that is not steady may have been a pause. */
+  get steadyTargetMs(): number {
+    return this.#targetWith(Math.min(this.#latencyMs, this.steadyMs));
+  }
+
+  #targetWith(latencyMs: number): number {
+    const baseMs = Math.max(this.distanceMs, Math.min(this.#leastMs, this.#earlierLeastMs));
+    const extraMs = Math.max(this.#slackMs, Math.min(tuning.extraMsMax, tuning.earlierFlushes * baseMs));
+    return this.queueMs + Math.max(baseMs + extraMs, tuning.latencyFactor * latencyMs);
+  }
+
+  /** A long latency allows few rounds a second, so each has to widen the window more. */
+  get #gain(): number {
+    // At worst, the delay grows in proportion to the window.
+    const headroom = this.isCongested || this.#keepsUp ? 1 : this.queueMs / (this.#delayMs || Infinity);
+    return Math.min(tuning.gainMax, Math.max(1, headroom, (2 * this.#latencyMs) / this.queueMs));
   }
 
   /** Whether the load has recently caused more than the target delay. */
   get isCongested(): boolean {
-    return this.#decayedAtMs - this.#congestedAtMs < wideStart.restMs;
+    return this.#nowMs - this.#congestedAtMs < wideStart.restMs;
   }
 
-  /** Work arrives no faster than it has lately been served, so it is not the cause of a new delay. */
+  get #isCalm(): boolean {
+    return this.#nowMs - this.#congestedAtMs > tuning.periodMs;
+  }
+
+  get #keepsUp(): boolean {
+    return this.#isCalm && this.#nowMs - this.#fullAtMs > this.queueMs;
+  }
+
+  /** Work arrives about as fast as it has lately been served, so it is not the cause of a new delay. */
   get isLoadUsual(): boolean {
-    return !this.#demand.isSurging && this.#decayedAtMs - this.#congestedAtMs > tuning.periodMs;
+    const usualLoad = this.#usualCost + this.#servedPerMs * (this.queueMs + this.#delayMs + this.#latencyMs);
+    return this.#keepsUp && this.#inFlight < wideStart.usualFactor * usualLoad;
   }
 
   get isHalfFull(): boolean {
     return 2 * this.#inFlight > this.limit;
   }
 
-  hasRoomFor(cost: number): boolean {
+  /** May widen the window. `leftMs`: the time until the request's deadline. */
+  admits(cost: number, leftMs = 0): boolean {
     if (this.#probeUntilMs !== null) return this.#inFlight === 0;
-    return this.#fits(cost) || (cost > tuning.smallCost && this.#oversize === null);
+    if (this.#fits(cost) || (cost > tuning.smallCost && this.#oversize === null)) return true;
+    const load = this.#inFlight + cost;
+    const worstPerMs = Math.max(wideStart.worstBytesPerMs, wideStart.worstShare * this.#servedPerMs);
+    if (this.isLoadUsual && load <= Math.min(windowBounds.max, leftMs * worstPerMs)) return true;
+    const wideLimit =
+      wideStart.perDistanceMs * this.distanceMs + (this.isShared ? 0 : wideStart.perLatencyMs * this.#latencyMs);
+    const isWide =
+      !this.isCongested && load <= Math.min(wideStart.bytesMax, wideLimit, leftMs * wideStart.worstBytesPerMs);
+    if (isWide) this.#limit = Math.max(this.#limit, load);
+    else this.#fullAtMs = this.#nowMs;
+    return isWide;
   }
 
   #fits(cost: number): boolean {
@@ -123,13 +151,21 @@ export class DelayWindow {
   }
 
   /** Counts a request, even if there is no room for it. */
-  enter(cost: number): Slot {
-    const slot = { cost, load: this.#inFlight + cost, isProbe: this.#probeUntilMs !== null && this.#inFlight === 0 };
+  enter(cost: number, nowMs = this.#nowMs): Slot {
+    const slot = {
+      cost,
+      atMs: nowMs,
+      load: this.#inFlight + cost,
+      isProbe: this.#probeUntilMs !== null && this.#inFlight === 0,
+    };
     if (cost > tuning.smallCost && !this.#fits(cost)) this.#oversize ??= slot;
     // A head start is enough, and leaves a long link idle for less time.
-    if (slot.isProbe) this.#probeUntilMs = this.#decayedAtMs + this.queueMs;
+    if (slot.isProbe) this.#probeUntilMs = this.#nowMs + this.queueMs;
     this.#inFlight += cost;
-    this.#demand.add(cost);
+    // A second jump in the delay may come from the work that the first has let in.
+    const mayJump = this.#keepsUp && this.#latencyMs < this.steadyMs + this.queueMs;
+    this.#timed ??= { slot, load: 0, perMs: this.#servedPerMs, mayJump };
+    if (nowMs - this.#timed.slot.atMs < tuning.togetherMs) this.#timed.load = this.#inFlight;
     return slot;
   }
 
@@ -140,50 +176,53 @@ export class DelayWindow {
   leave(slot: Slot, delayMs: number | null, isAtypical = false): void {
     this.#inFlight -= slot.cost;
     if (slot === this.#oversize) this.#oversize = null;
+    if (slot === this.#timed?.slot) {
+      this.#raiseLatency(isAtypical ? 0 : (delayMs ?? 0));
+      this.#timed = null;
+    }
     if (delayMs === null) return;
+    if (!isAtypical) {
+      this.#leastMs = Math.min(this.#leastMs, delayMs);
+      this.#latencyMs = Math.min(this.#latencyMs, delayMs);
+      // A request that is overtaken waits for something that others do not need.
+      if (slot.atMs > (this.#timed?.slot.atMs ?? 0)) this.#timed = null;
+    }
+    this.#usualCost = Math.max(this.#usualCost, slot.cost);
+    this.#countServed(slot.cost);
     if (slot.isProbe) this.#probeUntilMs = null;
-    if (!isAtypical) this.#learnLatency(slot, delayMs);
-    this.#completed += slot.cost;
     this.#delayMs += (delayMs - this.#delayMs) * Math.min(1 / 4, slot.cost / slot.load);
     this.#adjust(slot, delayMs);
   }
 
-  #learnLatency({ cost, load }: Slot, delayMs: number): void {
-    this.#leastMs = Math.min(this.#leastMs, delayMs);
-    this.#provenLatencyMs = Math.min(this.#provenLatencyMs, delayMs, this.isLoadUsual ? Infinity : this.steadyMs);
+  /** Nothing completes for a while after the latency has risen. So the rate decays only afterwards, by the new target. */
+  #countServed(cost: number): void {
     const { targetMs } = this;
-    if (delayMs <= targetMs) {
-      if (this.#hadRoomAtMs === this.#decayedAtMs) this.#demand.settle();
-      return;
-    }
-    // A queue grows gradually, so only the jump counts. A second jump may come from the work that the first has let in.
-    if (this.isLoadUsual && this.#provenLatencyMs < this.queueMs) this.#provenLatencyMs = delayMs - this.#delayMs;
-    else if (Math.max(load - cost, this.#limit) <= windowBounds.min) {
-      this.#provenLatencyMs = Math.min(this.steadyMs, delayMs);
-      this.#limit *= this.targetMs / targetMs;
-    }
+    if (this.#probeUntilMs === null) this.#servedPerMs *= Math.exp((this.#servedAtMs - this.#nowMs) / targetMs);
+    this.#servedPerMs += cost / targetMs;
+    this.#servedAtMs = this.#nowMs;
+  }
+
+  #raiseLatency(ageMs: number): void {
+    const { load, perMs, mayJump } = this.#timed!;
+    const isAlone = load <= wideStart.usualFactor * this.#usualCost;
+    const worstQueueMs = load / wideStart.worstBytesPerMs;
+    // Rates and delays swing while work waits. Then only a narrow window proves a latency, and heartbeats or flushes must agree.
+    let ms = Math.min(this.steadyMs, isAlone ? ageMs : ageMs - worstQueueMs);
+    if (mayJump && (!this.isShared || this.isLoadUsual))
+      ms = Math.max(ms, ageMs - (isAlone ? this.#delayMs : Math.min(load / perMs, worstQueueMs)));
+    this.#latencyMs = Math.min(this.#isCalm ? this.latencyMsMax : this.steadyMs, Math.max(this.#latencyMs, ms));
   }
 
   #adjust({ cost, load }: Slot, delayMs: number): void {
     const { targetMs } = this;
-    if (delayMs > targetMs && load > windowBounds.min) this.#congestedAtMs = this.#decayedAtMs;
+    if (delayMs > targetMs && load > windowBounds.min) this.#congestedAtMs = this.#nowMs;
     // A limit that is not used is not tested either.
-    const tested = Math.max(
-      3 * this.#gain * load,
-      Math.min(tuning.idleBytesMax, (load * targetMs) / Math.max(0, delayMs - this.distanceMs)),
-    );
-    if (delayMs <= targetMs && this.#limit > tested) return;
+    if (delayMs <= targetMs && this.#limit > 3 * this.#gain * load) return;
     const share = Math.min(1, cost / this.#limit);
     // Very slow requests weigh more, or quick ones on other links would outweigh them.
     const change = Math.max(-2, (targetMs - delayMs) / Math.min(2 * targetMs, Math.max(targetMs, delayMs)));
     const gain = change > 0 ? this.#gain : 1;
-    // After a wide start, the many slow requests of one round would close the window, although they show what it can hold.
-    const proven =
-      this.#wideLimit > tuning.idleBytesMax && change < 0 ? (wideStart.provenShare * load * targetMs) / delayMs : 0;
-    const limit = Math.max(
-      this.#limit + gain * change * cost + share * tuning.smallCost,
-      Math.min(this.#limit, proven),
-    );
+    const limit = this.#limit + gain * change * cost + share * tuning.smallCost;
     if (limit < windowBounds.min)
       this.#slackMs = Math.min(tuning.extraMsMax, this.#slackMs + share * (delayMs - targetMs));
     this.#limit = Math.min(windowBounds.max, Math.max(windowBounds.min, limit));
@@ -191,21 +230,27 @@ export class DelayWindow {
 
   /** Call it many times per target delay while the window is in use. `isFull`: requests are waiting for room. */
   advance(nowMs: number, wallMs: number, isFull: boolean): void {
-    const elapsedMs = Math.max(0, nowMs - this.#decayedAtMs);
-    this.#decayedAtMs = nowMs;
-    if (this.#probeUntilMs === null) this.#completed *= Math.exp(-elapsedMs / this.targetMs);
-    this.#slackMs *= Math.exp(-elapsedMs / tuning.slackDecayMs);
-    this.#demand.advance(elapsedMs);
-    this.#allowForLatency(isFull);
-    if (!isFull) this.#hadRoomAtMs = nowMs;
+    const elapsedMs = Math.max(0, nowMs - this.#nowMs);
+    this.#nowMs = nowMs;
+    if (isFull) this.#fullAtMs = nowMs;
+    if (this.#inFlight === 0) this.#countServed(0);
+    const decay = Math.exp(-elapsedMs / tuning.memoryMs);
+    this.#usualCost *= decay;
+    this.#slackMs *= decay;
+    if (this.#timed !== null) this.#raiseLatency(nowMs - this.#timed.slot.atMs);
+    // An idle window causes no queue.
+    else if (!this.isCongested && this.#inFlight + this.#servedPerMs < 1) this.#latencyMs = this.steadyMs;
+    if (!isFull && !this.isCongested) this.#drainedAtMs = nowMs;
     if (this.#inFlight === 0 && !isFull) this.#limit = this.limit;
     if (this.#probeUntilMs !== null && nowMs >= this.#probeUntilMs) this.#probeUntilMs = null;
     const period = Math.floor(wallMs / tuning.periodMs);
     if (period === this.#period) return;
     this.#period = period;
-    if (period % Math.max(1, Math.ceil(this.#latencyMs / tuning.latencyMsPerPeriod)) !== 0) return;
-    const isStarting = this.#wideLimit > 0 && !this.isCongested && nowMs - this.#hadRoomAtMs < tuning.periodMs;
-    if (isFull && !isStarting && this.#delayMs > this.targetMs / 2) this.#probeUntilMs = nowMs + 2 * this.targetMs;
+    if (isFull && this.#delayMs > this.targetMs / 2) {
+      if (nowMs - this.#drainedAtMs < tuning.targetsPerDrain * this.targetMs) return;
+      this.#drainedAtMs = nowMs;
+      this.#probeUntilMs = nowMs + 2 * this.targetMs;
+    }
     if (Number.isFinite(this.#leastMs)) this.#earlierLeastMs = this.#leastMs;
     this.#leastMs = Number.POSITIVE_INFINITY;
   }
@@ -213,24 +258,5 @@ export class DelayWindow {
   /** The work in flight has stalled, so the unused part of the window is no longer trusted. */
   narrowToLoad(): void {
     this.#limit = Math.max(windowBounds.min, Math.min(this.#limit, this.#inFlight));
-  }
-
-  /** Call it for a request that finds no room, with the time until its deadline. Returns whether it may enter. */
-  widenFor(cost: number, leftMs: number): boolean {
-    const worstPerMs = Math.max(wideStart.worstBytesPerMs, knobs.demand.worstShare * this.#demand.perMs);
-    if (this.isLoadUsual && this.#inFlight + cost <= worstPerMs * leftMs) return true;
-    if (this.isCongested) return false;
-    this.#limit = Math.max(this.#limit, Math.min(this.#wideLimit, wideStart.worstBytesPerMs * leftMs));
-    return this.hasRoomFor(cost);
-  }
-
-  #allowForLatency(isFull: boolean): void {
-    const { distanceMs, flushMs, isCongested } = this;
-    const bytes = wideStart.perDistanceMs * distanceMs + wideStart.perFlushMs * flushMs;
-    this.#wideLimit = distanceMs + flushMs < wideStart.latencyMsMin ? 0 : Math.min(wideStart.bytesMax, bytes);
-    // At worst, the delay grows in proportion to the window.
-    const headroom = isFull && this.#delayMs > 0 ? this.targetMs / this.#delayMs : 1;
-    const startGain = isCongested ? 1 : Math.max(headroom, this.#wideLimit / tuning.idleBytesMax);
-    this.#gain = Math.min(tuning.gainMax, Math.max(1, startGain, (2 * this.#latencyMs) / this.queueMs));
   }
 }

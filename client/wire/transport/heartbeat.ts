@@ -15,8 +15,6 @@ import type { SharedTimer } from './shared-timer.ts';
 import type { TunedValue } from '../messages/tuning.ts';
 
 export interface HeartbeatOptions extends LivenessOptions {
-  /** The phi (liveness.ts) at which the peer is taken for dead. */
-  readonly suspicionThreshold: number;
   /** Asked before each heartbeat. While nobody waits for the peer, and it has answered all so far, most are left out. */
   readonly mayRest?: () => boolean;
   /** Default: 10. */
@@ -102,12 +100,8 @@ export class Heartbeat {
     return Math.max(this.lastRoundTripMs, this.unansweredMs - this.#liveness.silenceMs(this.#environment.clock.monotonicMs()));
   }
 
-  get phi(): number {
-    return this.#liveness.phi(this.#environment.clock.monotonicMs());
-  }
-
   get tuning(): TunedValue {
-    return this.#liveness.tuning(this.#options.suspicionThreshold);
+    return this.#liveness.limit;
   }
 
   /** A frame arrived. */
@@ -150,8 +144,9 @@ export class Heartbeat {
       // The peer's heartbeats wait behind that frame and get no answers, so it needs ours, even at rest.
       this.#intervals = 0;
     }
-    const phi = this.#isResting ? 0 : this.#liveness.phi(nowMs);
-    if (phi >= this.#options.suspicionThreshold) return this.#suspect(`no sign of life for ${Math.round(this.#liveness.silenceMs(nowMs))} ms (phi ${phi.toFixed(1)})`);
+    const silenceMs = this.#liveness.silenceMs(nowMs);
+    if (!this.#isResting && silenceMs >= this.#liveness.limit.value)
+      return this.#suspect(`no sign of life for ${Math.round(silenceMs)} ms`);
     this.#next(nowMs);
   };
 

@@ -2,9 +2,9 @@
  * Is the peer alive? A phi-accrual failure detector (Hayashibara, Défago, Yared and Katayama 2004).
  *
  * A fixed timeout is wrong twice: too short for a peer that is slow today, too long for one that always answers at
- * once. Here the intervals between heartbeats are learnt, and what is asked is how surprising the present silence is:
- * phi = -log10 of the chance that a living peer stays silent for so long. Phi 8 is wrong once in 10^8 silences, if
- * intervals are normally distributed. As they are not, two allowances are made, as in Akka: the deviation has a floor
+ * once. Here the intervals between heartbeats are learnt. A peer is suspected after a silence that a living one would keep once in
+ * 10^8 times (phi 8), if intervals were normally distributed.
+ * As they are not, two allowances are made, as in Akka: the deviation has a floor
  * (perfectly regular heartbeats would make any delay a death), and an acceptable pause is added to the mean
  * (collections, disk stalls and the scheduler stop healthy processes for some hundreds of milliseconds).
  *
@@ -28,6 +28,9 @@ export const livenessDefaults: LivenessOptions = { heartbeatIntervalMs: 150, acc
 
 /** For the dashboard, whose own polls detect failures. At the usual interval, heartbeats would be most of its cost. */
 export const quietHeartbeatIntervalMs = 3_000;
+
+/** Phi is 8 at so many standard deviations, by the logistic approximation of the normal distribution. */
+const deviations = 5.226;
 
 export class Liveness {
   readonly #options: LivenessOptions;
@@ -70,51 +73,21 @@ export class Liveness {
     return Math.max(0, nowMs - this.#lastHeardMs);
   }
 
-  /** How surprising the silence is: 0 not at all, 1 once in ten silences of a living peer, 8 once in 10^8. */
-  phi(nowMs: number): number {
-    const [mean, deviation] = this.#rhythm;
-    return surprise((this.silenceMs(nowMs) - mean - this.#options.acceptablePauseMs) / deviation);
-  }
-
-  /** The silence at which phi reaches the threshold. */
-  tuning(threshold: number): TunedValue {
+  /** Its `value` is the silence after which the peer is suspected. */
+  get limit(): TunedValue {
     const { acceptablePauseMs, deviationFloorMs } = this.#options;
-    const [mean, deviation] = this.#rhythm;
-    const deviations = deviationsAt(threshold);
-    const [value, min] = [mean + acceptablePauseMs + deviations * deviation, acceptablePauseMs + deviations * deviationFloorMs];
-    return { name: 'failure-detection', value, min, max: null, observed: mean };
-  }
-
-  get #rhythm(): [mean: number, deviation: number] {
     const size = Math.min(this.#count, this.#intervals.length);
     let sum = 0;
     for (let i = 0; i < size; i++) sum += this.#intervals[i]!;
     const mean = sum / size;
     let squares = 0;
     for (let i = 0; i < size; i++) squares += (this.#intervals[i]! - mean) ** 2;
-    return [mean, Math.max(Math.sqrt(squares / size), this.#options.deviationFloorMs)];
+    const min = acceptablePauseMs + deviations * deviationFloorMs;
+    const value = mean + Math.max(min, acceptablePauseMs + deviations * Math.sqrt(squares / size));
+    return { name: 'failure-detection', value, min, max: null, observed: mean };
   }
 
   #learn(intervalMs: number): void {
     this.#intervals[this.#count++ % this.#intervals.length] = Math.max(0, intervalMs);
   }
-}
-
-/**
- * -log10 of the chance that a normal variable exceeds its mean by `y` deviations, by the logistic approximation that Akka
- * uses too: within a tenth of the chance up to three deviations, and a little surer than it should be beyond (8 at 5.2).
- */
-function surprise(y: number): number {
-  const e = Math.exp(-y * (1.5976 + 0.070566 * y * y));
-  // Beyond the reach of exp the chance is 0; a finite phi keeps comparisons and logs sane.
-  return e === 0 ? phiMax : Math.min(phiMax, y > 0 ? -Math.log10(e / (1 + e)) : -Math.log10(1 - 1 / (1 + e)));
-}
-
-const phiMax = 300;
-
-/** The inverse of `surprise`, by bisection. */
-function deviationsAt(phi: number): number {
-  let deviations = 0;
-  for (let step = 16; step > 0.001; step /= 2) if (surprise(deviations + step) < phi) deviations += step;
-  return deviations;
 }

@@ -53,7 +53,6 @@ export const sessionDefaults: SessionOptions = {
   ...livenessDefaults,
   // Longer than a busy machine takes to start a process's event loop; a dead address is usually refused at once.
   greetingTimeoutMs: 3_000,
-  suspicionThreshold: 8,
   queueBytesMax: limits.sessionQueueBytesMax,
 };
 
@@ -257,18 +256,14 @@ export class Session {
     return this.#heartbeat?.tuning;
   }
 
-  get sentBytes(): number {
-    return this.#queue.sentBytes;
+  /** The total in both directions. */
+  get trafficBytes(): number {
+    return this.#queue.sentBytes + (this.#connection.receivedBytes ?? 0);
   }
 
   /** Bytes that wait for the peer, about. */
   get queuedBytes(): number {
     return this.#queue.bytes + this.#connection.bufferedBytes;
-  }
-
-  /** How sure it is that the peer is dead (liveness.ts). */
-  phi(): number {
-    return this.#heartbeat?.phi ?? 0;
   }
 
   /**

@@ -20,9 +20,9 @@ it.each([
   { part: 'disks', slow: 'n1 n2 n3', extraMs: 250, atMs: 1_500, msMax: 1_250 },
   { part: 'disks', slow: 'n2 n3', extraMs: 1_000, atMs: 1_500, msMax: 5_000 },
   { part: 'all-links', slow: 'n1 n2 n3', extraMs: 400, atMs: 1_500, msMax: 1_500 },
-  // No usual rate is known yet, so the windows narrow first.
-  { part: 'disks', slow: 'n1 n2 n3', extraMs: 500, atMs: 0, msMax: 6_000 },
-  { part: 'links', slow: 'n1 n2 n3', extraMs: 500, atMs: 0, msMax: 6_000 },
+  // No usual rate is known yet.
+  { part: 'disks', slow: 'n1 n2 n3', extraMs: 1_000, atMs: 0, msMax: 4_500 },
+  { part: 'links', slow: 'n1 n2 n3', extraMs: 500, atMs: 0, msMax: 1_500 },
 ])('a steady load goes on after a step: %o', async ({ slow, msMax, ...step }) => {
   const nodes = slow.split(' ');
   const { calls, suspicions } = await runUnder(

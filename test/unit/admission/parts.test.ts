@@ -21,7 +21,7 @@ function saturate({ bytesPerMs, fixedMs, count }) {
     }
     for (const window of windows) {
       window.advance(nowMs, nowMs, true);
-      while (window.hasRoomFor(cost)) {
+      while (window.admits(cost)) {
         freeAtMs = Math.max(freeAtMs, nowMs) + cost / bytesPerMs;
         inFlight.push({ window, slot: window.enter(cost), beganMs: nowMs, endMs: freeAtMs + fixedMs });
       }
@@ -44,11 +44,24 @@ describe('a delay window', () => {
     expect(queueMs).toBeLessThan(600 + path.fixedMs);
   });
 
+  it.each([
+    ['one request is latency', 1, false, true],
+    ['a burst may be its own queue', 16, false, false],
+    ['new work on a shared bottleneck may be the queue of others', 1, true, false],
+  ])('a second without an answer to %s', (_what, count, isShared, opens) => {
+    const window = Object.assign(new DelayWindow(100), { isShared });
+    for (let i = 0; i < count; i++) window.enter(4_000, 0);
+    window.advance(1_000, 1_000, false);
+    for (let i = 0; i < 40; i++) window.enter(4_000, 1_000);
+    expect(window.admits(4_000, 1_000), 'near its deadline').toBe(false);
+    expect(window.admits(4_000, 10_000)).toBe(opens);
+  });
+
   it('admits one oversize request, and small ones beside it', () => {
     const window = new DelayWindow(100);
     window.enter(4e6);
-    expect(window.hasRoomFor(4e6)).toBe(false);
-    expect(window.hasRoomFor(300)).toBe(true);
+    expect(window.admits(4e6)).toBe(false);
+    expect(window.admits(300)).toBe(true);
   });
 });
 
@@ -108,6 +121,13 @@ describe('a gate', () => {
     expect(account).toMatchObject({ waiting: 0, waitingBytes: 0, running: 0 });
   });
 
+  it('stops counting work that never ends', () => {
+    const { gate, clock, enter } = bench();
+    const [ticket] = enter(new Account(null, ''), 1);
+    for (; clock.nowMs < 30_000; clock.nowMs += 50) gate.tick(0);
+    expect(ticket.state).toBe('ended');
+  });
+
   it('bounds its memory at the cost of the client that fills it', () => {
     const { enter } = bench();
     expect(enter(new Account(null, ''), 100, 4e6).at(-1).state).toBe('ended');
@@ -117,11 +137,11 @@ describe('a gate', () => {
 
 it('a flush that a background write has lengthened does not count as latency', () => {
   const disk = { flushMs: 0, isBusy: false };
-  const zeros = ['nowMs', 'wallMs', 'distanceMs', 'roundTripMs', 'trafficBytes'].map((name) => [name, () => 0]);
+  const zeros = ['nowMs', 'wallMs', 'distanceMs', 'roundTripMs'].map((name) => [name, () => 0]);
   const admission = new Admission({
     ...Object.fromEntries(zeros),
-    flushMs: () => [disk.flushMs, disk.flushMs],
-    majorityFlushMs: () => disk.flushMs,
+    flushMs: () => disk.flushMs,
+    isAnotherOverloaded: () => false,
     isWritingInBackground: () => disk.isBusy,
   });
   const steadyMsAt = (flushMs, isBusy) => {

@@ -25,7 +25,6 @@ describe('heartbeats', () => {
     const { local, remote } = dial();
     environment.advance(60_000);
     expect([local.open, remote.open]).toEqual([true, true]);
-    expect(local.phi()).toBeLessThan(1);
     expect(local.roundTripMs).toBe(0);
     expect(near.messages).toEqual([]);
   });
@@ -49,7 +48,7 @@ describe('heartbeats', () => {
     environment.advance(650);
     expect(local.open).toBe(true);
     environment.advance(550);
-    expect(near.ends).toEqual([{ code: 'unreachable', message: expect.stringMatching(/^no sign of life for \d+ ms \(phi \d+\.\d\)$/) as string }]);
+    expect(near.ends).toEqual([{ code: 'unreachable', message: expect.stringMatching(/^no sign of life for \d+ ms$/) as string }]);
   });
 
   it.each([false, true])('may wait behind a large frame for as long as its bytes keep arriving (receiver at rest: %s)', (isAtRest) => {

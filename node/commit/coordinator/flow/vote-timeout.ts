@@ -30,7 +30,7 @@ export class VoteTimeout {
   endsAtMs({ startedAtMs, majorityAtMs, groups }: Coordination): number {
     this.#majorityMs = 0;
     for (const group of groups) {
-      const ms = majorityMs(group, (member) => this.#voteMs(member, startedAtMs));
+      const ms = majorityMs(group, (member) => this.#records?.of(member).votes.usualMs(startedAtMs) || Infinity);
       if (Number.isFinite(ms)) this.#majorityMs = Math.max(this.#majorityMs, ms);
     }
     return (majorityAtMs ?? startedAtMs) + this.#waitMs;
@@ -53,13 +53,6 @@ export class VoteTimeout {
     for (const { ok, majority } of coordination.tallies) if (ok < majority) return;
     coordination.majorityAtMs = nowMs;
     if (coordination.patience !== 'expired') coordination.patience = coordination.path.waitsForAll ? 'fresh' : 'waited';
-  }
-
-  /** Votes are erratic on saturated nodes, where a second round costs most. */
-  #voteMs(member: string, nowMs: number): number {
-    const votes = this.#records?.of(member).votes;
-    const usualMs = votes?.usualMs(nowMs) || Infinity;
-    return Math.max(usualMs, Math.min(knobs.votes.spreadMax * usualMs, votes?.longestMs(nowMs) ?? 0));
   }
 
   get #waitMs(): number {
