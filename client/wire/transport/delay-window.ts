@@ -122,7 +122,7 @@ export class DelayWindow {
 
   /** Work arrives about as fast as it has lately been served, so it is not the cause of a new delay. */
   get isLoadUsual(): boolean {
-    const usualLoad = this.#usualCost + this.#servedPerMs * (this.queueMs + this.#delayMs + this.#latencyMs);
+    const usualLoad = this.#servedPerMs * (this.queueMs + this.#delayMs + this.#latencyMs);
     return this.#keepsUp && this.#inFlight < wideStart.usualFactor * usualLoad;
   }
 
@@ -203,8 +203,8 @@ export class DelayWindow {
   }
 
   #raiseLatency(ageMs: number): void {
-    const { load, perMs, mayJump } = this.#timed!;
-    const isAlone = load <= wideStart.usualFactor * this.#usualCost;
+    const { slot, load, perMs, mayJump } = this.#timed!;
+    const isAlone = load <= wideStart.usualFactor * Math.min(slot.cost, this.#usualCost);
     const worstQueueMs = load / wideStart.worstBytesPerMs;
     // Rates and delays swing while work waits. Then only a narrow window proves a latency, and heartbeats or flushes must agree.
     let ms = Math.min(this.steadyMs, isAlone ? ageMs : ageMs - worstQueueMs);
