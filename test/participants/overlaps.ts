@@ -20,11 +20,14 @@ const schema = `
   ALTER TABLE notes ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON notes USING (owner IN (${user}, 'all'));
   ALTER TABLE drafts ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON drafts USING (owner = ${user});
   CREATE POLICY editor ON drafts FOR UPDATE USING (true);
-  CREATE SCHEMA archive; CREATE TABLE archive.accounts (LIKE accounts)`;
-const dropSchema = `DROP TABLE audit, payments, refunds, fees, notes, drafts CASCADE; DROP FUNCTION sign(), positive;
+  CREATE SCHEMA archive; CREATE TABLE archive.accounts (LIKE accounts);
+  CREATE TABLE archive.links (id int UNIQUE, next int REFERENCES archive.links (id) INITIALLY DEFERRED);
+  CREATE TABLE folders (id int PRIMARY KEY); CREATE TABLE sheets (folder int REFERENCES folders ON DELETE CASCADE)`;
+const dropSchema = `DROP TABLE audit, payments, refunds, fees, notes, drafts, folders, sheets CASCADE; DROP FUNCTION sign(), positive;
   DROP SCHEMA archive CASCADE; DROP OWNED BY clerk; DROP ROLE clerk`;
 const reset = `DELETE FROM audit; DELETE FROM fees; DELETE FROM notes; DELETE FROM drafts; DELETE FROM archive.accounts;
-  INSERT INTO archive.accounts VALUES (10, 0);
+  INSERT INTO archive.accounts VALUES (10, 0); DELETE FROM archive.links;
+  DELETE FROM folders; INSERT INTO folders VALUES (1); INSERT INTO sheets VALUES (1);
   INSERT INTO notes VALUES (1, 'ann', 0), (2, 'bob', 0), (3, 'all', 0), (4, 'all', 0)`;
 
 function statementOf(dialect, step, args) {
@@ -40,6 +43,15 @@ function statementOf(dialect, step, args) {
     path: `SET LOCAL search_path = ${first}`,
     readOnly: 'SET LOCAL transaction_read_only = on',
     readOnlyMode: 'SET TRANSACTION READ ONLY',
+    setFrom: "SELECT set_config('app.user', 'ann', true) FROM counter",
+    uncounted: 'SET LOCAL track_counts = off',
+    savepoint: 'SAVEPOINT own',
+    undo: 'ROLLBACK TO own',
+    release: 'RELEASE SAVEPOINT own',
+    link: `INSERT INTO archive.links VALUES (${args})`,
+    audit: 'SELECT n FROM audit',
+    discard: 'DELETE FROM folders',
+    sheets: 'SELECT folder FROM sheets',
     defer: `INSERT INTO payments VALUES (${first ?? 1})`,
     refund: 'INSERT INTO refunds VALUES (9)',
     fee: `INSERT INTO fees VALUES (${first ?? 1})`,
@@ -120,6 +132,7 @@ async function resultOf(orm, place, program) {
 }
 
 const onBoth = [
+  'a.begin a.get.10 b.begin b.get.20 a.savepoint b.commit a.release a.commit',
   'a.begin a.get.10 pool.add.30 a.rollback',
   'a.begin a.get.10 b.begin b.add.20 a.rollback b.commit',
   'a.begin a.remove.10 pool.upsert.30 pool.upsert.30 a.add.20 a.commit',
@@ -136,6 +149,14 @@ const right = {
   mysql: onBoth,
   postgres: [
     ...onBoth,
+    'a.begin a.clerk a.set a.edit.1 a.commit pool.notes',
+    'a.begin a.link.1.2 a.link.2.1 a.commit b.begin b.link.3.4 b.commit',
+    'all.uncounted a.begin a.set a.add.10 pool.look a.commit',
+    'all.uncounted a.begin a.set a.defer b.begin b.set b.look b.commit a.commit',
+    'a.begin a.look b.begin b.look a.readOnly b.commit a.write a.commit',
+    'a.begin a.look b.begin b.look a.readOnlyMode b.rollback a.write a.commit pool.write',
+    'a.begin a.look b.begin b.look a.setFrom b.rollback a.look a.commit',
+    'a.begin a.defer b.begin b.savepoint b.look a.commit b.undo b.commit',
     'a.begin a.add.10 pool.upsert.30 pool.get.30 a.commit',
     'a.begin a.set a.defer a.rollback b.begin b.defer.2 b.commit',
     'a.begin a.look pool.defer a.set a.commit',
@@ -179,6 +200,12 @@ const wrong = {
     'a.begin a.set a.defer b.begin b.look a.commit b.rollback',
     'all.clerk a.begin a.set a.claim.3 pool.note.3 a.commit',
     'a.begin a.readOnly a.look pool.write a.commit',
+    'a.begin a.readOnly a.look b.begin b.look a.commit b.add.20 b.commit',
+    'a.begin a.savepoint a.look b.begin b.readOnly a.release b.write b.commit a.commit',
+    'a.begin a.look b.begin b.add.20 a.setFrom b.rollback a.look a.commit',
+    'a.begin a.discard pool.sheets a.rollback',
+    'a.begin a.defer b.begin b.defer.2 b.commit pool.audit a.commit',
+    'a.begin a.set a.defer b.begin b.savepoint b.look a.commit b.undo b.commit',
     'all.clerk a.begin a.set a.erase.3 pool.notes a.commit',
     'all.clerk a.begin a.set a.create.notes pool.allNotes a.commit',
     'all.clerk a.begin a.set a.create.drafts pool.editDrafts a.commit',

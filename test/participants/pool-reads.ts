@@ -122,14 +122,15 @@ function testSuspension(setUp) {
     setBoth: "SELECT set_config('app.user', 'ann', true); SET LOCAL ROLE pg_monitor",
     call: "SELECT sign_in('ann')",
     trigger: 'INSERT INTO visits VALUES (1)',
-    defer: 'INSERT INTO postings VALUES (1)',
+    defer: `INSERT INTO postings VALUES (${user})`,
     write: `UPDATE counter SET n = 1 RETURNING ${user} AS who`,
   };
   const schema = `
-    CREATE TABLE visits (n int); CREATE TABLE postings (n int);
+    CREATE TABLE visits (n int); CREATE TABLE postings (who text);
     CREATE FUNCTION sign_in(who text) RETURNS text LANGUAGE sql AS $$ SELECT become(who) $$;
     CREATE FUNCTION visit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM become('ann'); RETURN NEW; END $$;
-    CREATE FUNCTION post() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NEW; END $$;
+    CREATE FUNCTION post() RETURNS trigger LANGUAGE plpgsql
+      AS $$ BEGIN ASSERT NEW.who = ${user}; DELETE FROM postings; RETURN NEW; END $$;
     CREATE TRIGGER visit AFTER INSERT ON visits FOR EACH ROW EXECUTE FUNCTION visit();
     CREATE CONSTRAINT TRIGGER post AFTER INSERT ON postings INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION post()`;
 
@@ -158,6 +159,7 @@ function testSuspension(setUp) {
       'a.begin a.look b.begin b.call a.commit b.look b.commit pool.look',
       'a.begin a.look b.begin b.look a.set b.commit a.look a.commit pool.look',
       'a.begin a.set a.defer pool.write a.commit',
+      'a.begin a.look pool.defer b.begin b.set b.defer b.commit a.commit',
     ])
       expect(await joined(program), `${program}`).toEqual(await run(orm.pool, program));
   });

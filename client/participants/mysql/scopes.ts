@@ -74,6 +74,7 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
   readonly setsRunningTransaction = false;
   readonly writesIgnoreSnapshot = true;
   readonly takesSnapshot = takesSnapshot;
+  readonly rows = this;
   readonly #connection: PoolConnection;
   readonly #branch: MysqlBranch;
   #isolation: string | undefined;
@@ -294,7 +295,7 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     const connection = this.#connection;
     await connection.query(`SAVEPOINT ${savepoint}`);
     return {
-      commit: async (isLast) => !isLast || connection.query(`RELEASE SAVEPOINT ${savepoint}`).then(() => true),
+      commit: async (mayRelease) => !mayRelease || connection.query(`RELEASE SAVEPOINT ${savepoint}`).then(() => true),
       rollBack: () => connection.query(`ROLLBACK TO SAVEPOINT ${savepoint}`),
     };
   }

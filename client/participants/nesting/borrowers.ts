@@ -26,6 +26,8 @@ export interface Nested extends Modes, OpenWork {
   isOpen: boolean;
   /** A rollback would undo the work of others. */
   isMixed: boolean;
+  /** The release of its savepoint might end a read-only mode or a savepoint of others. */
+  keepsSavepoint?: boolean;
   /** The branch's snapshot is older than this transaction. */
   hasOldSnapshot?: boolean;
   /** Writes before it are guarded by a session lock. */

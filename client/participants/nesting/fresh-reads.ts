@@ -34,16 +34,20 @@ function warnOnce(host: SnapshotHost): void {
  */
 export type RowState = 'current' | 'contended' | 'outdated';
 
+export interface SnapshotChecks {
+  /** Whether no other transaction has committed since the snapshot. Undefined if the server cannot tell. */
+  isSnapshotCurrent(): Promise<boolean | undefined>;
+  /** `reads`: the statement's effects that use the snapshot. Their tables are known. */
+  stateOfRows(query: Query, reads: readonly Effect[], limitMs: number): Promise<RowState>;
+}
+
 export interface SnapshotHost {
   /** The application accepts one snapshot for the whole branch. */
   readonly sharedSnapshot: boolean;
   /** The names are in lower case. For `snapshot`, it may omit what never reads the snapshot. */
   definitions(names: readonly string[], purpose: 'overlap' | 'snapshot'): Promise<readonly Definition[]>;
   takesSnapshot(text: string): boolean;
-  /** Whether no other transaction has committed since the snapshot. Undefined if the server cannot tell. */
-  isSnapshotCurrent(): Promise<boolean | undefined>;
-  /** `reads`: the statement's effects that use the snapshot. Their tables are known. */
-  stateOfRows(query: Query, reads: readonly Effect[], limitMs: number): Promise<RowState>;
+  readonly rows: SnapshotChecks;
   /** What the branches of one participant share. */
   readonly owner: object;
   warn(message: string): void;
@@ -97,7 +101,7 @@ export class FreshReads {
     if (reads.length === 0) return text;
     const current = reads.some(({ isInCode }) => isInCode) ? undefined : host.asCurrentRead?.(text);
     if (current !== undefined) return current;
-    const isCurrent = await host.isSnapshotCurrent();
+    const isCurrent = await host.rows.isSnapshotCurrent();
     if (isCurrent === true) {
       warnOnce(host);
       onCurrent();
@@ -105,7 +109,8 @@ export class FreshReads {
     }
     if (await isUnchanged()) return text;
     const isKnown = reads.every(({ tables }) => tables !== null) && !/\bexecute\b/.test(traits.words);
-    const state = isKnown ? await host.stateOfRows({ text, values }, reads, checkLimitMs(this.#guard)) : 'outdated';
+    const limitMs = checkLimitMs(this.#guard);
+    const state = isKnown ? await host.rows.stateOfRows({ text, values }, reads, limitMs) : 'outdated';
     if (state === 'current') return host.asCurrentRead?.(text) ?? text;
     if (state === 'contended') this.#guard.retry?.(problem, advice);
     if (isKnown || isCurrent === false) this.#guard.retryAtFirst?.(problem, advice);

@@ -1,6 +1,6 @@
 /** What savepoints.ts needs of a kind of SQL server. */
 import type { LocalSettings } from '../orms/nesting.ts';
-import type { SnapshotHost } from './fresh-reads.ts';
+import type { SnapshotChecks, SnapshotHost } from './fresh-reads.ts';
 import type { WriteHost } from './overtaking-writes.ts';
 import type { LockHost } from './session-locks.ts';
 
@@ -35,12 +35,13 @@ export interface Scope {
   readonly settings?: ScopeSettings;
   /** It sees each statement first. */
   prepareFor?(statement: Statement<unknown>): Promise<void>;
-  /** False if an earlier statement has aborted it. `isLast`: no later savepoint is in use. `isAlone`: no other is. */
-  commit(isLast: boolean, isAlone: boolean): Promise<boolean>;
+  /** False if an earlier statement has aborted it. `mayRelease`: the end of its savepoint ends nothing that others use. */
+  commit(mayRelease: boolean): Promise<boolean>;
   rollBack(): Promise<unknown>;
 }
 
-export interface SavepointHost<Result> extends SnapshotHost, LockHost, WriteHost {
+export interface SavepointHost<Result> extends SnapshotHost, LockHost {
+  readonly rows: SnapshotChecks & WriteHost;
   /** The participant has the option `isolation`. */
   readonly hasOwnIsolation: boolean;
   /** SET TRANSACTION applies to the running transaction, and not to the next one. */
@@ -55,7 +56,7 @@ export interface SavepointHost<Result> extends SnapshotHost, LockHost, WriteHost
   /** For a nested transaction of an ORM, if the server has local settings. */
   localSettings?(): LocalSettings;
   /** Sends a statement while a nested transaction is open. `scope` is that of its own outermost one. */
-  sendAs?<T>(scope: Scope | undefined, text: string, send: () => Promise<T>): Promise<T>;
+  sendAs?<T>(scope: Scope | undefined, statement: Statement<unknown>, send: () => Promise<T>): Promise<T>;
   open(savepoint: string, isReadOnly: boolean): Promise<Scope>;
   /** What the driver returns for this command. */
   resultOf(command: string): Result;

@@ -55,7 +55,9 @@ export class OvertakingWrites {
     if (effects.some(({ tables }) => tables === null) || overlap(wanted.filter(isCodeWithRows), effects))
       return 'unknown';
     const queries = [...open.writes, ...open.locks];
-    const isComplete = queries.length < writesMax && !overlap(effects.filter(isCodeWithRows), wanted);
+    // No plan shows the rows that a cascade has removed. A write would wait for them, but a query must see them.
+    const unplanned = effects.filter((each) => isCodeWithRows(each) || (each.isCascade && !isWriting(write.traits)));
+    const isComplete = queries.length < writesMax && !overlap(unplanned, wanted);
     return this.#host.orderOf(write, wanted, isComplete ? { queries, effects } : undefined, checkLimitMs(this.#guard));
   }
 
@@ -81,21 +83,10 @@ export class OvertakingWrites {
     if (overlap(wanted.filter(isCodeWithRows), effects)) return false;
     if (host.writesIgnoreSnapshot && isRowWrite(statement.traits)) return true;
     if (writes.length >= writesMax || !writes.every(({ traits }) => isRowWrite(traits))) return false;
-    if (
-      overlap(
-        effects.filter(({ isInCode }) => isInCode),
-        wanted.filter(({ isInCode }) => !isInCode),
-      )
-    )
-      return false;
+    const [inCode, planned] = [effects.filter(({ isInCode }) => isInCode), wanted.filter(({ isInCode }) => !isInCode)];
+    if (overlap(inCode, planned)) return false;
     const [hidden, limitMs] = [{ queries: writes, effects, areOvertaking: true }, checkLimitMs(this.#guard)];
-    return (
-      (await host.isUntouched?.(
-        statement,
-        wanted.filter(({ isInCode }) => !isInCode),
-        hidden,
-        limitMs,
-      )) ?? (await host.orderOf(statement, wanted, hidden, limitMs)) === 'disjoint'
-    );
+    if (host.isUntouched !== undefined) return host.isUntouched(statement, planned, hidden, limitMs);
+    return (await host.orderOf(statement, wanted, hidden, limitMs)) === 'disjoint';
   }
 }

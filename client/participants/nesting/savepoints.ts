@@ -20,6 +20,7 @@ import { conflicts, harmless, isSavepointCommand, isUnaffected, isWriting } from
 import {
   isLocalSetting,
   leavesNothing,
+  setsOrNotifies,
   takesLock,
   traitsOf,
   withoutAssumedTables,
@@ -61,8 +62,8 @@ export class Savepoints<Result> {
     this.#host = host;
     this.#guard = guard;
     this.#indirect = new IndirectUse(guard, (names) => host.definitions(names, 'overlap'));
-    this.#spare = new SpareReads(host, guard, this.#indirect);
-    this.#writes = new OvertakingWrites(host, guard, this.#indirect);
+    this.#spare = new SpareReads(host.rows, guard, this.#indirect);
+    this.#writes = new OvertakingWrites(host.rows, guard, this.#indirect);
     this.#reads = new FreshReads(host, guard);
     this.#locks = new SessionLocks(host, guard);
     this.#turns = new StatementTurns(guard, () => this.#refuseOverlap());
@@ -231,10 +232,12 @@ export class Savepoints<Result> {
     if (isRowWrite(traits)) await this.#indirect.load([traits, ...statementsIn(others)]);
     const effects = this.#indirect.known([traits]);
     const isReading = effects?.every(({ kind, tables }) => kind === 'read' || tables?.length === 0) === true;
+    const leavesWork = !isReading || effects.some(setsOrNotifies);
     for (const nested of others) {
       const { level = this.#level, statements } = nested;
       const access = this.#accessBeside(nested, traits);
-      nested.isMixed ||= !isReading;
+      nested.isMixed ||= leavesWork;
+      nested.keepsSavepoint ||= leavesWork && !isRowWrite(traits) && ownOf(call.borrower).length > 0;
       if (access === 'conflicting' && isRowWrite(traits)) {
         const order = await this.#writes.orderOf(await this.#record(call), nested);
         if (order === 'unknown') throw this.#refuseOverlap();
@@ -251,7 +254,7 @@ export class Savepoints<Result> {
 
   /** A loop may fill one array again for each statement. */
   async #record({ borrower, statement: { text, values }, traits }: Call<Result>): Promise<Sent> {
-    const [within, context] = [ownOf(borrower), await this.#host.contextOf?.(text)];
+    const [within, context] = [ownOf(borrower), await this.#host.rows.contextOf?.(text)];
     return { text, values: Array.isArray(values) ? values.slice() : values, traits: traits(), within, context };
   }
 
@@ -347,13 +350,13 @@ export class Savepoints<Result> {
       this.#spare.note(statement.text, outermost);
       const sendText = (): Promise<Result> =>
         (this.#started.length > 0
-          ? this.#host.sendAs?.(outermost?.scope, text, () => statement.send(text))
+          ? this.#host.sendAs?.(outermost?.scope, statement, () => statement.send(text))
           : undefined) ?? statement.send(text);
       const overtakes = others.some(({ hidden }) => hidden !== undefined) && isRowWrite(traits());
       const keepsUncommitted = others.some(({ later }) => later?.size) && /\bdo\s+update\b/.test(traits().words);
       const within = keepsUncommitted || this.#orms.innermost !== undefined ? undefined : own;
       const send = (): Promise<Result> =>
-        (overtakes ? this.#host.sendOvertaking?.(sendText, within) : undefined) ?? sendText();
+        (overtakes ? this.#host.rows.sendOvertaking?.(sendText, within) : undefined) ?? sendText();
       // On a pool too, a transaction that releases a lock has not committed its own writes.
       const place = { isNested, mayRelease: outermost?.followsGuardedWrite === false };
       const result = await (statement.isOfOrm ? send() : this.#locks.around(statement, traits, place, send));
@@ -414,8 +417,7 @@ export class Savepoints<Result> {
       await resume([...enclosing, nested]).catch(unlessAborted);
     }
     const commit = async (): Promise<boolean> =>
-      scope === undefined ||
-      commitBeside(others, this.#indirect, () => scope.commit(isLast, this.#started.length === 0));
+      scope === undefined || commitBeside(others, this.#indirect, () => scope.commit(isLast && !nested.keepsSavepoint));
     const rollBack = async (): Promise<void> => {
       if (nested.isMixed || !isLast) throw this.#refuseRollback();
       await scope?.rollBack();

@@ -31,6 +31,10 @@ export const isLocalSetting = ({ words }: Traits): boolean =>
     words,
   );
 
+/** Whether it does something that a rollback undoes, even if it writes to no table. */
+export const setsOrNotifies = ({ words }: Traits): boolean =>
+  /\b(?:set_config\s*\(|pg_notify\s*\(|set\s+local\s)|(?:^|;|\bbegin)\s*notify\s/.test(words);
+
 export const isWriting = ({ words }: Traits): boolean => /^(?:insert|update|delete|replace|merge|call)\b/.test(words);
 
 export function traitsOf(text: string): Traits {

@@ -4,7 +4,7 @@
  * that name is restored too from then on.
  */
 import type pg from 'pg';
-import { IndirectUse, type Definition } from '../nesting/indirect-use.ts';
+import { IndirectUse, type Definition, type Effect } from '../nesting/indirect-use.ts';
 import { settingsOfCode, settingsReadBy, type FoundSettings } from './settings.ts';
 import type { Guard } from '../sql-driver.ts';
 import { traitsOf } from '../nesting/statement-traits.ts';
@@ -73,7 +73,11 @@ export class ComputedSettings {
     throw this.#guard.refuse(problem, advice);
   }
 
+  effectsOf(text: string): Promise<Effect[]> {
+    return this.#indirect.load([traitsOf(text)]);
+  }
+
   async #codeBehind(text: string): Promise<string[]> {
-    return (await this.#indirect.load([traitsOf(text)])).flatMap(({ sql }) => sql ?? []);
+    return (await this.effectsOf(text)).flatMap(({ sql }) => sql ?? []);
   }
 }

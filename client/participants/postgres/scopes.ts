@@ -1,18 +1,14 @@
 /** What a COMMIT does in PostgreSQL and the release of a savepoint does not: it checks deferred constraints, and ends local settings. */
 import type pg from 'pg';
-import type { RowState } from '../nesting/fresh-reads.ts';
-import type { Definition, Effect } from '../nesting/indirect-use.ts';
+import type { Definition } from '../nesting/indirect-use.ts';
 import type { LocalSettings } from '../orms/nesting.ts';
 import { ComputedSettings } from './computed-settings.ts';
 import { DeferredTriggers, tryChecks, type Trigger } from './deferred-triggers.ts';
 import { isUsers, PostgresLocalSettings, readSetters, type Setters, type SettingsHost } from './local-settings.ts';
-import { textRows } from './scans.ts';
-import type { PostgresStart } from './start.ts';
-import { leadOf, takesSnapshot } from './statements.ts';
+import { asksReadOnly, type PostgresStart } from './start.ts';
+import { afterLastRelease, leadOf, takesSnapshot } from './statements.ts';
 import { PostgresVersions } from './versions.ts';
-import { transactionFailed, type SavepointHost, type Scope, type Statement } from '../nesting/host.ts';
-import type { WriteOrder } from '../nesting/overtaking-writes.ts';
-import type { OpenWrites, Query } from '../nesting/spare-reads.ts';
+import { overlapAdvice, type SavepointHost, type Scope, type Statement } from '../nesting/host.ts';
 import { unlessAborted } from '../nesting/suspension.ts';
 import type { Guard } from '../sql-driver.ts';
 import { isSavepointCommand, traitsOf } from '../nesting/statement-traits.ts';
@@ -29,12 +25,19 @@ export interface ScopeOptions {
   readonly spare?: () => Promise<pg.PoolClient>;
 }
 
+interface PostgresScope extends Scope {
+  readonly savepoint: string;
+  readonly settings: PostgresLocalSettings;
+  readonly onCommit: string[];
+  mustBecomeReadOnly: boolean;
+}
+
 const selectConstraints = `
   SELECT json_agg(json_build_array(format('%s.%I', connamespace::regnamespace, conname), condeferred,
     has_schema_privilege(connamespace, 'USAGE') AND NOT EXISTS (SELECT FROM pg_catalog.pg_constraint twin
       WHERE twin.conname = c.conname AND twin.connamespace = c.connamespace AND NOT twin.condeferred),
     conrelid::text, (SELECT min(tgfoid::regprocedure::text) FROM pg_catalog.pg_trigger WHERE tgconstraint = c.oid AND contype = 't')
-  ))::text AS constraints
+  ))::text AS constraints, quote_literal(current_setting('role')) AS role
   FROM pg_catalog.pg_constraint c WHERE condeferrable AND NOT pg_is_other_temp_schema(connamespace)`;
 /** The session has these locks, so this does not wait. */
 const keepAdvisoryLocks = `
@@ -64,6 +67,8 @@ const selectDefinitions = `
       FROM named JOIN pg_catalog.pg_constraint ON named.oid = conrelid AND contype = 'c' AND $2
     UNION ALL SELECT proname, 'code', CASE WHEN prosrc = '' THEN pg_get_functiondef(p.oid) ELSE prosrc END
       FROM pg_catalog.pg_proc p WHERE ${isUsers('p')} AND lower(proname) = ANY($1)) AS found (name, type, sql)`;
+const readOnlyViolation = '25006';
+const readOnlyProblem = 'a write or a savepoint overlaps with a read-only nested transaction.';
 const temporaryTable = /\btable\s+(?:if\s+not\s+exists\s+)?(?:\w+\.)?(\w+)[^;]*\bon\s+commit\s+(drop|delete)/g;
 
 export class PostgresScopes implements SavepointHost<pg.QueryResult> {
@@ -71,18 +76,18 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
   readonly sharedSnapshot: boolean;
   readonly hasOwnIsolation: boolean;
   readonly setsRunningTransaction = true;
-  readonly writesIgnoreSnapshot = false;
   readonly takesSnapshot = takesSnapshot;
+  readonly rows: PostgresVersions;
   readonly #client: pg.PoolClient;
   readonly #start: PostgresStart | undefined;
-  readonly #spare: ScopeOptions['spare'];
-  readonly #versions: PostgresVersions;
   readonly #settingsHost: SettingsHost;
   readonly #guard: Guard;
   /** In the order of their savepoints. */
   readonly #open: PostgresScope[] = [];
   /** It outlasts its transaction if a later one is still open, and so does its read-only mode. */
   #firstSavepoint = '';
+  /** The transactions since that savepoint that have asked for a read-only mode. */
+  readonly #readOnly = new Set<object>();
   #triggers: Trigger[] = [];
   #deferred: DeferredTriggers | undefined;
   /** The work before the open transactions does not rely on a deferred constraint. */
@@ -101,16 +106,15 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     this.hasOwnIsolation = isolation !== undefined;
     this.#client = client;
     this.#start = start;
-    this.#spare = spare;
     this.#guard = guard;
     const computed = new ComputedSettings(client, guard, owner, (names) => this.definitions(names, 'settings'));
-    this.#versions = new PostgresVersions(client, (limitMs, work) => this.#onSpare(limitMs, work), computed);
+    this.rows = new PostgresVersions(client, spare, computed);
     this.owner = owner;
     this.#settingsHost = {
       client,
       awaitsSnapshot: () => this.awaitsSnapshot,
       setters: async () => (this.#setters ??= await readSetters(client, owner)),
-      beforeContextChange: () => this.#versions.beforeContextChange(!this.awaitsSnapshot),
+      beforeContextChange: () => this.rows.beforeContextChange(!this.awaitsSnapshot),
       computed,
     };
   }
@@ -131,58 +135,6 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
   async trySetIsolation(level: string): Promise<void> {
     if (this.#start?.isUnused === true)
       await this.#client.query(await this.#start.before(`SET TRANSACTION ISOLATION LEVEL ${level}`, false));
-  }
-
-  async isSnapshotCurrent(): Promise<boolean> {
-    return (await this.#versions.commits()).hidden === null;
-  }
-
-  stateOfRows(query: Query, reads: readonly Effect[], limitMs: number): Promise<RowState> {
-    return this.#versions.stateOf(query, reads, limitMs);
-  }
-
-  isUntouched(query: Query, reads: readonly Effect[], writes: OpenWrites, limitMs: number): Promise<boolean> {
-    return this.#versions.isUntouched(query, reads, writes, limitMs);
-  }
-
-  orderOf(
-    write: Query,
-    effects: readonly Effect[],
-    open: OpenWrites | undefined,
-    limitMs: number,
-  ): Promise<WriteOrder> {
-    return this.#versions.orderOf(write, effects, open, limitMs);
-  }
-
-  sendOvertaking<T>(send: () => Promise<T>, within: Query['within']): Promise<T> {
-    return this.#versions.sendOvertaking(send, within);
-  }
-
-  async contextOf(text: string): Promise<unknown> {
-    return takesSnapshot(text) ? this.#versions.context() : undefined;
-  }
-
-  rowsOf({ text, values }: Query, spareLimitMs?: number): Promise<unknown> {
-    const read = (client: pg.PoolClient): Promise<unknown> => textRows(client, text, values);
-    return spareLimitMs === undefined ? read(this.#client) : this.#onSpare(spareLimitMs, read);
-  }
-
-  async #onSpare<T>(limitMs: number, work: (spare: pg.PoolClient) => Promise<T>): Promise<T> {
-    const spare = await this.#spare?.();
-    if (spare === undefined) throw new Error('there is no spare connection');
-    // Without a listener, a lost socket would end the process.
-    const ignore = (): void => {};
-    spare.on('error', ignore);
-    try {
-      // The branch itself may have locked the table.
-      const limits = `SET LOCAL lock_timeout = 100; SET LOCAL statement_timeout = ${limitMs}`;
-      await spare.query(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ${limits}`);
-      return await work(spare);
-    } finally {
-      const isBroken = await spare.query('ROLLBACK').then(() => false, Boolean);
-      spare.release(isBroken);
-      if (!isBroken) spare.off('error', ignore);
-    }
   }
 
   /** The rollback of a savepoint would release them. */
@@ -220,34 +172,46 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     return new PostgresLocalSettings(this.#settingsHost);
   }
 
-  async sendAs<T>(scope: Scope | undefined, text: string, send: () => Promise<T>): Promise<T> {
-    if (this.#hasOwnModes || !takesSnapshot(text)) return send();
-    const [deferred, writer] = [this.#deferred ?? (await this.#watchTriggers()), scope ?? {}];
-    await deferred.turnTo(writer).catch(unlessAborted);
-    const result = await send();
-    if (scope === undefined) await deferred.commit(writer, { heir: this.#open[0] });
+  async sendAs<T>(scope: Scope | undefined, { text, values }: Statement<unknown>, send: () => Promise<T>): Promise<T> {
+    const writer = scope ?? {};
+    if (asksReadOnly(text, values)) this.#readOnly.add(writer);
+    if (/^\s*rollback\b/i.test(text)) this.#deferred?.undoCallsIn(writer);
+    const deferred = this.#hasOwnModes || !takesSnapshot(text) ? undefined : await this.#watchTriggers();
+    await deferred?.before(writer, text).catch(unlessAborted);
+    const result = await send().catch((error: pg.DatabaseError) => {
+      if (error.code !== readOnlyViolation || this.#readOnly.size === 0 || this.#readOnly.has(writer)) throw error;
+      throw this.#guard.refuse(readOnlyProblem, overlapAdvice, error);
+    });
+    if (this.#open.some((each) => each !== scope && this.#readOnly.has(each)) && afterLastRelease(text) > 0) {
+      const { rows } = await this.#client.query('SHOW transaction_read_only');
+      if (rows[0].transaction_read_only === 'off') throw this.#guard.refuse(readOnlyProblem, overlapAdvice);
+    }
+    if (scope === undefined) await deferred?.commit(writer, { heir: this.#open[0] });
     return result;
   }
 
   async #watchTriggers(): Promise<DeferredTriggers> {
     await this.#readConstraints();
-    return (this.#deferred = new DeferredTriggers(
-      this.#client,
-      this.#guard,
-      this.#settingsHost.computed,
-      this.#triggers,
-    ));
+    const { client, computed } = this.#settingsHost;
+    return (this.#deferred ??= new DeferredTriggers(client, this.#guard, computed, this.#triggers));
   }
 
   async open(savepoint: string, isReadOnly: boolean): Promise<Scope> {
-    if (this.#open.length === 0) await this.#checkEarlierWork();
+    if (this.#open.length === 0) {
+      this.#firstSavepoint = savepoint;
+      this.#readOnly.clear();
+      await this.#checkEarlierWork();
+    }
     await this.#client.query(`SAVEPOINT ${savepoint}`);
-    if (this.#open.length === 0) this.#firstSavepoint = savepoint;
-    const scope: PostgresScope = new PostgresScope(this.#settingsHost, savepoint, isReadOnly, {
-      beforeCommit: (isAlone) => this.#beforeCommit(scope, isAlone),
-      toRelease: () => (this.#open.every((each) => each === scope) ? this.#firstSavepoint : savepoint),
-      afterRollback: () => this.#afterRollback(scope),
-    });
+    const scope: PostgresScope = {
+      savepoint,
+      settings: new PostgresLocalSettings(this.#settingsHost),
+      onCommit: [],
+      mustBecomeReadOnly: isReadOnly,
+      prepareFor: (statement) => this.#prepare(scope, statement),
+      commit: (mayRelease) => this.#commit(scope, mayRelease),
+      rollBack: () => this.#rollBack(scope),
+    };
     this.#open.push(scope);
     return scope;
   }
@@ -261,23 +225,51 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     if (!this.#mayCheck) await (await this.#watchTriggers()).runEarlier();
   }
 
-  async #beforeCommit(scope: PostgresScope, isAlone: boolean): Promise<string[]> {
-    const index = this.#open.indexOf(scope);
-    this.#open.splice(index, 1);
-    if (this.#hasOwnModes || this.awaitsSnapshot) return [];
-    const checks = isAlone && this.#mayCheck ? await this.#readConstraints() : [];
-    if (await this.#deferred?.hasPending(scope)) {
-      await scope.settings.setSuspended(false);
-      await this.#deferred?.commit(scope, { later: this.#open.slice(index), checksAll: checks.length > 0 });
+  async #prepare(scope: PostgresScope, statement: Statement<unknown>): Promise<void> {
+    const { text } = statement;
+    // If the snapshot were taken in read-only mode, the server would not check the later writes of a serializable branch.
+    if (scope.mustBecomeReadOnly && (!this.awaitsSnapshot || takesSnapshot(text))) {
+      await this.#client.query('SELECT; SET TRANSACTION READ ONLY');
+      scope.mustBecomeReadOnly = false;
     }
-    return checks;
+    await scope.settings.prepareFor(statement);
+    if (!/\bcommit\b/i.test(text)) return;
+    for (const [, table, action] of traitsOf(text).words.matchAll(temporaryTable)) {
+      const name = text.match(new RegExp(`"${table}"`, 'i'))?.[0] ?? table;
+      scope.onCommit.push(
+        action === 'drop' ? `DROP TABLE IF EXISTS pg_temp.${name} CASCADE` : `TRUNCATE pg_temp.${name}`,
+      );
+    }
   }
 
-  async #afterRollback(scope: PostgresScope): Promise<void> {
+  async #commit(scope: PostgresScope, mayRelease: boolean): Promise<boolean> {
+    const index = this.#open.indexOf(scope);
+    this.#open.splice(index, 1);
+    const [isAlone, mayRun] = [this.#open.length === 0, !this.#hasOwnModes && !this.awaitsSnapshot];
+    try {
+      const checks = mayRun && isAlone && this.#mayCheck ? await this.#readConstraints() : [];
+      if (mayRun) await this.#deferred?.commit(scope, { later: this.#open.slice(index), checksAll: checks.length > 0 });
+      // Any statement shows whether the transaction has been aborted.
+      const release = mayRelease || isAlone ? this.#releaseOf(scope) : 'SHOW transaction_isolation';
+      await scope.settings.end([...checks, ...scope.onCommit], [release]);
+      return true;
+    } catch (error) {
+      unlessAborted(error);
+      return false;
+    }
+  }
+
+  async #rollBack(scope: PostgresScope): Promise<void> {
     if (this.#open.at(-1) === scope) this.#open.pop();
+    await this.#client.query(`ROLLBACK TO ${scope.savepoint}; ${this.#releaseOf(scope)}`);
     const heir = this.#open[0] ?? {};
     await this.#deferred?.rolledBack(scope, heir);
     if (this.#open.length === 0) await this.#deferred?.commit(heir);
+  }
+
+  /** A savepoint that stayed would keep an entry in the server's lock table, which all sessions share. */
+  #releaseOf({ savepoint }: PostgresScope): string {
+    return `RELEASE ${this.#open.length === 0 ? this.#firstSavepoint : savepoint}`;
   }
 
   /** The statements that check the deferred constraints and restore their initial modes. None if the user cannot name them all. */
@@ -295,70 +287,11 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     this.#triggers = deferred.flatMap(([name, , canBeNamed, tableId, code]) =>
       canBeNamed && code !== null ? [[name, tableId, code] as const] : [],
     );
-    const restore = deferred.length === 0 ? [] : [`SET CONSTRAINTS ${deferred.map(([name]) => name).join()} DEFERRED`];
+    // The role of a nested transaction may lack the right to name them.
+    const defer = `SELECT set_config('dtp.role', current_setting('role'), true); SET LOCAL role TO ${rows[0].role as string};
+      SET CONSTRAINTS ${deferred.map(([name]) => name).join()} DEFERRED; SELECT set_config('role', current_setting('dtp.role'), true)`;
+    const restore = deferred.length === 0 ? [] : [defer];
     const canCheck = constraints.length > 0 && deferred.every(([, , canBeNamed]) => canBeNamed);
     return (this.#constraintCheck = canCheck ? ['SET CONSTRAINTS ALL IMMEDIATE', ...restore] : []);
-  }
-}
-
-interface Ending {
-  /** Resolves to the statements that check the deferred constraints. */
-  beforeCommit(isAlone: boolean): Promise<string[]>;
-  toRelease(): string;
-  afterRollback(): Promise<void>;
-}
-
-class PostgresScope implements Scope {
-  readonly #client: pg.PoolClient;
-  readonly #savepoint: string;
-  readonly settings: PostgresLocalSettings;
-  readonly #ending: Ending;
-  readonly #onCommit: string[] = [];
-  readonly #awaitsSnapshot: () => boolean;
-  #mustBecomeReadOnly: boolean;
-
-  constructor(host: SettingsHost, savepoint: string, isReadOnly: boolean, ending: Ending) {
-    this.#client = host.client;
-    this.#savepoint = savepoint;
-    this.settings = new PostgresLocalSettings(host);
-    this.#ending = ending;
-    this.#awaitsSnapshot = () => host.awaitsSnapshot();
-    this.#mustBecomeReadOnly = isReadOnly;
-  }
-
-  async prepareFor(statement: Statement<unknown>): Promise<void> {
-    const { text } = statement;
-    // If the snapshot were taken in read-only mode, the server would not check the later writes of a serializable branch.
-    if (this.#mustBecomeReadOnly && (!this.#awaitsSnapshot() || takesSnapshot(text))) {
-      await this.#client.query('SELECT; SET TRANSACTION READ ONLY');
-      this.#mustBecomeReadOnly = false;
-    }
-    await this.settings.prepareFor(statement);
-    if (!/\bcommit\b/i.test(text)) return;
-    for (const [, table, action] of traitsOf(text).words.matchAll(temporaryTable)) {
-      const name = text.match(new RegExp(`"${table}"`, 'i'))?.[0] ?? table;
-      this.#onCommit.push(
-        action === 'drop' ? `DROP TABLE IF EXISTS pg_temp.${name} CASCADE` : `TRUNCATE pg_temp.${name}`,
-      );
-    }
-  }
-
-  async commit(isLast: boolean, isAlone: boolean): Promise<boolean> {
-    try {
-      const checks = await this.#ending.beforeCommit(isAlone);
-      // Any statement shows whether the transaction has been aborted.
-      const release = isLast ? `RELEASE ${this.#ending.toRelease()}` : 'SHOW transaction_isolation';
-      await this.settings.end([...checks, ...this.#onCommit], [release]);
-      return true;
-    } catch (error) {
-      if ((error as pg.DatabaseError).code === transactionFailed) return false;
-      throw error;
-    }
-  }
-
-  /** A savepoint that stayed would keep an entry in the server's lock table, which all sessions share. */
-  async rollBack(): Promise<void> {
-    await this.#client.query(`ROLLBACK TO ${this.#savepoint}; RELEASE ${this.#ending.toRelease()}`);
-    await this.#ending.afterRollback();
   }
 }

@@ -24,6 +24,11 @@ export function withoutOwnResult<Result>(text: string, results: Result): Result 
 
 const has = (text: string, pattern: RegExp): boolean => statementsOf(text).some((words) => pattern.test(words));
 
+export function asksReadOnly(text: string, values: unknown): boolean {
+  const isNamed = mayMakeReadOnly.test(text) || (Array.isArray(values) && values.includes('transaction_read_only'));
+  return isNamed && has(text, makesReadOnly);
+}
+
 export class PostgresStart {
   /** The branch has begun again, and no query has run since. */
   awaitsSnapshot = false;
@@ -55,8 +60,7 @@ export class PostgresStart {
   /** Call it before each statement of the application. Resolves to the text to send. */
   async before(text: string, isInSavepoint: boolean, values?: unknown): Promise<string> {
     const isFirst = this.isUnused && /\btransaction/i.test(text) && has(text, mustBeFirst);
-    const isNamed = mayMakeReadOnly.test(text) || (Array.isArray(values) && values.includes('transaction_read_only'));
-    const isReadOnly = isNamed && has(text, makesReadOnly);
+    const isReadOnly = asksReadOnly(text, values);
     if (this.#setUp !== null) {
       if (isFirst || isReadOnly || hasSnapshot(this.#level)) await this.#beginAgain(this.#setUp);
       else if (!isInSavepoint && leadOf(text) === text) this.#setUp.push(text);

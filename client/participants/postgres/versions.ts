@@ -9,10 +9,8 @@ import { hasView, type Effect } from '../nesting/indirect-use.ts';
 import type { WriteOrder } from '../nesting/overtaking-writes.ts';
 import type { ComputedSettings } from './computed-settings.ts';
 import { conflictsOf, keepsRows, planOf, scansIn, sourceOf, textRows, type Scan } from './scans.ts';
+import { takesSnapshot } from './statements.ts';
 import type { OpenWrites, Query } from '../nesting/spare-reads.ts';
-
-/** Runs `work` in a read-only transaction on another connection. Rejects if there is none. */
-export type OnSpare = <T>(limitMs: number, work: (spare: pg.PoolClient) => Promise<T>) => Promise<T>;
 
 /** Transaction IDs. */
 interface Commits {
@@ -69,17 +67,18 @@ const versionsMax = 100_000;
 const hasCollate = (effects: readonly Effect[]): boolean => effects.some(({ words }) => /\bcollate\b/.test(words));
 
 export class PostgresVersions {
+  readonly writesIgnoreSnapshot = false;
   readonly #client: pg.PoolClient;
-  readonly #onSpare: OnSpare;
+  readonly #spare: (() => Promise<pg.PoolClient>) | undefined;
   /** The transaction IDs of the writes that others have sent inside a savepoint. */
   readonly #overtaking: { readonly id: string; readonly within: Query['within'] }[] = [];
   readonly #computed: ComputedSettings;
   /** That of the statements which have none of their own. Undefined until it may change. */
   #firstContext: string[][] | undefined;
 
-  constructor(client: pg.PoolClient, onSpare: OnSpare, computed: ComputedSettings) {
+  constructor(client: pg.PoolClient, spare: (() => Promise<pg.PoolClient>) | undefined, computed: ComputedSettings) {
     this.#client = client;
-    this.#onSpare = onSpare;
+    this.#spare = spare;
     this.#computed = computed;
   }
 
@@ -88,23 +87,50 @@ export class PostgresVersions {
   }
 
   /** The settings with which the next statement is planned. Most branches never change them, and save the round trip. */
-  async context(): Promise<string[][] | undefined> {
-    return this.#firstContext && this.#readContext();
+  async contextOf(text: string): Promise<string[][] | undefined> {
+    return this.#firstContext && takesSnapshot(text) ? this.#readContext() : undefined;
   }
 
   #readContext(): Promise<string[][]> {
     return textRows(this.#client, selectSettings, [[...accessSettings, ...syntaxSettings]]);
   }
 
-  async commits(): Promise<Commits> {
+  rowsOf({ text, values }: Query, spareLimitMs?: number): Promise<unknown> {
+    const read = (client: pg.PoolClient): Promise<unknown> => textRows(client, text, values);
+    return spareLimitMs === undefined ? read(this.#client) : this.#onSpare(spareLimitMs, read);
+  }
+
+  async #onSpare<T>(limitMs: number, work: (spare: pg.PoolClient) => Promise<T>): Promise<T> {
+    const spare = await this.#spare?.();
+    if (spare === undefined) throw new Error('there is no spare connection');
+    // Without a listener, a lost socket would end the process.
+    const ignore = (): void => {};
+    spare.on('error', ignore);
+    try {
+      // The branch itself may have locked the table.
+      const limits = `SET LOCAL lock_timeout = 100; SET LOCAL statement_timeout = ${limitMs}`;
+      await spare.query(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ${limits}`);
+      return await work(spare);
+    } finally {
+      const isBroken = await spare.query('ROLLBACK').then(() => false, Boolean);
+      spare.release(isBroken);
+      if (!isBroken) spare.off('error', ignore);
+    }
+  }
+
+  async isSnapshotCurrent(): Promise<boolean> {
+    return (await this.#commits()).hidden === null;
+  }
+
+  async #commits(): Promise<Commits> {
     const results: unknown = await this.#client.query(selectCommits);
     return JSON.parse((results as pg.QueryResult[])[1]?.rows[0].commits as string) as Commits;
   }
 
   /** Compares the versions in the branch's snapshot with the committed ones. */
-  async stateOf(query: Query, reads: readonly Effect[], limitMs: number): Promise<RowState> {
+  async stateOfRows(query: Query, reads: readonly Effect[], limitMs: number): Promise<RowState> {
     const plan = await planOf(this.#client, query);
-    const { hidden, own, unassigned } = await this.commits();
+    const { hidden, own, unassigned } = await this.#commits();
     if (hidden === null) return 'current';
     return this.#attempt<RowState>(limitMs, 'outdated', async () => {
       const unplanned = await this.#scansOfCode(reads.filter(({ isInCode }) => isInCode === true || !plan));
@@ -236,10 +262,8 @@ export class PostgresVersions {
 
   async #scansOfEarlier(write: Query, isCollated: boolean): Promise<Scan[]> {
     const scans = (): Promise<Scan[]> => this.#scansOf(write, isCollated, { isEarlier: true });
-    const [earlier = [], present = []] = [
-      (write.context as string[][] | undefined) ?? this.#firstContext,
-      await this.context(),
-    ];
+    const earlier = (write.context as string[][] | undefined) ?? this.#firstContext ?? [];
+    const present = this.#firstContext ? await this.#readContext() : [];
     if (isDeepStrictEqual(earlier, present)) return scans();
     if (!isDeepStrictEqual(earlier.slice(accessSettings.length), present.slice(accessSettings.length)))
       throw new Error('the conditions of this statement have another meaning here');
