@@ -7,6 +7,7 @@ import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { open, queue, RetryLater, workflow } from '../../../client/index.ts';
 import { digest } from '../../../client/layers/queue/rows/origin.ts';
+import { deleteAbandonedReceipts } from '../../../client/layers/queue/rows/receipts.ts';
 import { AttemptRounds } from '../../../client/layers/queue/rows/rounds.ts';
 import { QueueKeys } from '../../../client/layers/queue/rows/rows.ts';
 import { routerOf } from '../../../client/router-of.ts';
@@ -204,6 +205,30 @@ describe.each(['job', 'step'])('what a %s starts outside done', (kind) => {
       await (kind === 'job' ? db.queues.cancel(jobs, id) : cancel().then(rowsAfterWork));
       expect(await rowsAfterWork()).toBe(0);
     }));
+});
+
+it('a dead letter keeps its receipt for over a year, and a cancelled job does not', async () => {
+  const db = await open(':memory:');
+  onTestFinished(() => db.close());
+  const handle = async ({ id }) => {
+    await startWith(id)(db);
+    throw new Error('no answer');
+  };
+  for (const [id, maxAttempts] of [
+    ['dead', 1],
+    ['cancelled', 2],
+  ]) {
+    await db.enqueue(jobs, null, { id });
+    let worker;
+    await new Promise((onError) => (worker = db.work(jobs, handle, { maxAttempts, onError })));
+    await worker.stop();
+  }
+  await db.queues.cancel(jobs, 'cancelled');
+  const owners = async () => (await receiptsIn(db)).map(({ value }) => value.owner.id).sort();
+  await db.skip(400 * 86_400_000);
+  expect(await owners()).toEqual(['cancelled', 'dead']);
+  await deleteAbandonedReceipts({ db, keys: new QueueKeys(jobs), router: routerOf(db) });
+  expect(await owners()).toEqual(['dead']);
 });
 
 it('keeps the round of each id beyond 100,000, and warns of the rows', () =>

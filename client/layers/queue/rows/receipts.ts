@@ -11,9 +11,12 @@ import { limits } from '../../../wire/limits.ts';
 import { levelOfExtraKey } from '../../../wire/messages/transaction.ts';
 import { encodeValue } from '../../../wire/values/values.ts';
 import type { Handle } from '../../handle.ts';
+import { clockOf } from '../clock.ts';
 import type { LimitedHandle } from '../limited.ts';
 import { yearMs, type QueueName } from '../queue.ts';
-import { nextSerial, type QueueKeys, type RoundName } from './rows.ts';
+import { jobExists, type RoundOwner } from './round-owners.ts';
+import { nextSerial, timeOf, type QueueKeys, type RoundName } from './rows.ts';
+import { pagesOf } from './scan.ts';
 import { beside } from './settings.ts';
 
 export interface RoundsHost {
@@ -26,6 +29,7 @@ export interface RoundsHost {
 export type Use = readonly [name: RoundName, id: string, round: number];
 
 export interface Receipt {
+  readonly owner: RoundOwner;
   readonly uses: readonly Use[];
   /** It was stored ahead of its transaction, whose outcome is not known. */
   readonly isUnconfirmed?: true;
@@ -47,6 +51,7 @@ export interface Target {
 interface Draft {
   readonly host: RoundsHost;
   readonly key: Key;
+  readonly owner: RoundOwner;
   readonly uses: Use[];
 }
 
@@ -54,19 +59,22 @@ interface Draft {
 const spareKeys = 32;
 /** Leaves room even in a transaction that another database decides, which may have only half of the usual bytes. */
 const bytesMax = limits.transactionBytesMax / 4;
-/** For the receipts of jobs that are cancelled or given up. */
-const keep = { expireInMs: yearMs };
 /** By the attempt of a transaction, and the serial of a job or step. The jobs of a batch can share a transaction. */
 const draftsByAttempt = new WeakMap<object, Map<string, Draft>>();
 
-export function addToReceipt(tx: Transaction, host: RoundsHost, owner: string, use: Use, target: Target): void {
+export function addToReceipt(tx: Transaction, host: RoundsHost, owner: RoundOwner, use: Use, target: Target): void {
   const attempt = tx.attempt();
   const drafts = draftsByAttempt.get(attempt) ?? new Map<string, Draft>();
   // Only in this stage does the size of the transaction include its index entries.
   if (drafts.size === 0) attempt.beforeCommit('prepare', (within) => store(within, [...drafts.values()], target));
-  const draft = drafts.get(owner) ?? { host, key: host.keys.receipts(owner, nextSerial(host.router)), uses: [] };
+  const draft = drafts.get(owner.serial) ?? {
+    host,
+    owner,
+    key: host.keys.receipts(owner.serial, nextSerial(host.router)),
+    uses: [],
+  };
   draft.uses.push(use);
-  draftsByAttempt.set(attempt, drafts.set(owner, draft));
+  draftsByAttempt.set(attempt, drafts.set(owner.serial, draft));
 }
 
 const hasRoomFor = (tx: Transaction, rows: number): boolean =>
@@ -77,7 +85,7 @@ async function store(tx: Transaction, drafts: readonly Draft[], target: Target):
   const isOwn = drafts.every(({ host }) => host.router === routerOf(target.db));
   if (!isOwn || !hasRoomFor(tx, drafts.length) || tx.footprint.byteCount > bytesMax)
     return storeAhead(tx, drafts, target);
-  for (const { key, uses } of drafts) tx.set(key, { uses }, keep);
+  for (const { key, owner, uses } of drafts) tx.set(key, { owner, uses });
 }
 
 async function storeAhead(tx: Transaction, drafts: readonly Draft[], { db, keys }: Target): Promise<void> {
@@ -96,16 +104,29 @@ async function storeAhead(tx: Transaction, drafts: readonly Draft[], { db, keys 
   const fields = { isUnconfirmed: true, ...(hasProof && { proof }) };
   // The attempt's signal replaces that of the worker, which may have stopped before its handler.
   await beside(tx, (options) =>
-    Promise.all(drafts.map(({ host, key, uses }) => host.db.set(key, { uses, ...fields }, { ...keep, ...options }))),
+    Promise.all(drafts.map(({ host, key, owner, uses }) => host.db.set(key, { owner, uses, ...fields }, options))),
   );
 }
 
 /** Resolves to false if the receipt still needs its proof. */
-function confirm({ host, key, uses }: Draft): Promise<boolean> {
+function confirm({ host, key, owner, uses }: Draft): Promise<boolean> {
   return host.db.transaction(async (tx) => {
     const stored = await tx.get<Receipt | undefined>(key);
     if (stored?.inDoubtFrom !== undefined) return false;
-    if (stored !== undefined) tx.set(key, { uses }, keep);
+    if (stored !== undefined) tx.set(key, { owner, uses });
     return true;
   });
+}
+
+/**
+ * Deletes the receipts that cancelled or purged jobs have left. An expiry would also take those of a job that is dead or paused.
+ * Only old ones are checked, because each check costs a transaction, and a queue can have many dead letters.
+ */
+export async function deleteAbandonedReceipts(host: RoundsHost, exists = jobExists): Promise<void> {
+  const { db, keys, router } = host;
+  const oldMs = clockOf(router).calendarMs - yearMs;
+  for (const prefix of keys.receiptShards())
+    for await (const page of pagesOf<Receipt>(db, { prefix }))
+      for (const { key, value } of page)
+        if (timeOf(key.at(-1) as string) < oldMs && !(await exists(host, value.owner))) await db.delete(key);
 }

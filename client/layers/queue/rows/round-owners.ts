@@ -1,5 +1,5 @@
 /**
- * Lists the jobs and steps whose rounds have rows without an expiry. They can end in many ways, also through an earlier release, and
+ * Lists the jobs and steps whose rounds have rows of their own. They can end in many ways, also through an earlier release, and
  * can have more rows than one transaction may delete. So the workers look for owners that have ended.
  */
 import type { Transaction } from '../../../transaction/transaction.ts';
@@ -25,7 +25,7 @@ interface Host {
 export type OwnerCheck = (host: Host, owner: RoundOwner) => Promise<boolean>;
 
 /** A dead letter counts, because it can be retried. */
-const jobExists: OwnerCheck = ({ db, keys }, { id, serial }) =>
+export const jobExists: OwnerCheck = ({ db, keys }, { id, serial }) =>
   new Locator(db, keys, id).transaction((_tx, found) => Promise.resolve(found?.value.serial === serial));
 
 /** Call it in every transaction that stores such rows. */

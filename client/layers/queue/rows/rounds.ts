@@ -136,7 +136,7 @@ export class AttemptRounds {
     // A timer that the handler has set keeps its context.
     if (this.#isFinished) return;
     const { router, keys } = this.#host;
-    if (!router.closed) return addToReceipt(tx, this.#host, this.#owner.serial, use, target);
+    if (!router.closed) return addToReceipt(tx, this.#host, this.#owner, use, target);
     if (!this.#isUnsettled()) return;
     throw new DtpError(
       'closed',

@@ -283,6 +283,10 @@ export class QueueKeys {
     return [this.family('receipt', shardOf(owner)), owner, ...serial];
   }
 
+  receiptShards(): Parts[] {
+    return Array.from({ length: shards }, (_, shard) => [this.family('receipt', shard)]);
+  }
+
   /** The rounds of the ids that have no room in the row of a job or step. */
   overflowRounds(owner: string, ...id: [name?: RoundName, least?: number, id?: string]): Parts {
     return [this.family('round', shardOf(owner)), owner, ...(id as Parts)];

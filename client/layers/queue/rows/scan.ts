@@ -11,19 +11,19 @@ const pageRowsMax = 200;
 const pageBytesMax = 1_024 * 1_024;
 
 /** Each page is read at its own time. The pages grow, so that a caller that needs few messages reads few. */
-export async function* pagesOf(
+export async function* pagesOf<Value = Envelope>(
   db: Handle<unknown>,
   selector: Conditions<Key>,
   reverse = false,
-): AsyncGenerator<Row<Envelope>[]> {
+): AsyncGenerator<Row<Value>[]> {
   // An embedded node answers within the caller's turn. A purge would apply a commit, read a page and prepare the next commit in one.
   const nextTurn = (): Promise<void> => new Promise((resolve) => routerOf(db).environment.defer(resolve));
   for (let rest = selector, limit = 25; ; limit = Math.min(pageRowsMax, 2 * limit)) {
-    const page: Row<Envelope>[] = [];
+    const page: Row<Value>[] = [];
     let bytes = 0;
-    for await (const row of db.list<Envelope>(rest, { limit, pageSize: limit, reverse })) {
+    for await (const row of db.list<Value>(rest, { limit, pageSize: limit, reverse })) {
       page.push(row);
-      bytes += row.value?.body?.length ?? 0;
+      bytes += (row.value as Partial<Envelope> | null)?.body?.length ?? 0;
       if (bytes >= pageBytesMax) break;
     }
     await nextTurn();

@@ -22,6 +22,7 @@ import { limitOf, type Queue } from '../queue.ts';
 import type { Envelope } from '../rows/rows.ts';
 import { cleanUpMs, graceMsOf, invalidMessageRule, retrySettingsOf } from './work-options.ts';
 import { queueWorkOptionNames, workOptionNames } from './work-options.ts';
+import { deleteAbandonedReceipts } from '../rows/receipts.ts';
 import { deleteEndedRounds, type OwnerCheck } from '../rows/round-owners.ts';
 import type { QueueWorkOptions, StopOptions, Worker, WorkOptions } from './work-options.ts';
 
@@ -43,6 +44,7 @@ const fillMs = 250;
 /** The answer of `accepts` can change, so a worker asks again after this time. */
 const revisitMs = 10_000;
 const sweepMs = 600_000;
+const receiptSweepMs = 86_400_000;
 
 export function work<Message>(
   db: Handle<Transaction>,
@@ -127,6 +129,9 @@ export class QueueWorker<Message> implements Worker {
     let sweeping: Promise<void> | undefined;
     const sweep = (): Promise<void> =>
       deleteEndedRounds(consumer, extras.ownerExists).then(() => consumer.sleep(sweepMs));
+    const sweepReceipts = (): Promise<void> =>
+      deleteAbandonedReceipts(consumer, extras.ownerExists).then(() => consumer.sleep(receiptSweepMs));
+    void consumer.sleep(sweepMs).then(() => consumer.loop(sweepReceipts));
     const onControl = (hasEnded: boolean): void => {
       if (this.#control.hasRounds) sweeping ??= consumer.loop(sweep);
       if (hasEnded) leaseEnded.notify();
