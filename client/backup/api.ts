@@ -193,6 +193,7 @@ export async function prepareNewDirectory(
   await start(null, options.target, options, async (found) => {
     const key = encryptionOption(options.encryption) ?? encryption ?? found.options.encryption();
     const target = new Target(found.path, found.remote, { ...found.options, encryption: () => key });
+    await checkKey(target);
     const lines = (['drill', 'pauseWork'] as const).filter((name) => options[name] === true);
     const isUnbound = loadEngine<DirectoryEngine>('directory').awaitRestore(location, lines);
     // The restore reports damage, or finds a way around it.

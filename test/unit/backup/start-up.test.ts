@@ -46,6 +46,12 @@ it('close rejects if the last changes cannot be stored', async () => {
   await expect(db.get('a')).rejects.toMatchObject({ code: 'closed' });
 });
 
+it('a missing key leaves no directory that awaits a restore', async () => {
+  const options = { backup: { target: at('keyless-series') }, encryption: { key: { file: at('absent.key') } } };
+  await expect(open(at('keyless'), options)).rejects.toMatchObject({ code: 'invalid-argument' });
+  expect(fs.existsSync(at('keyless'))).toBe(false);
+});
+
 it('a wrong key leaves no database behind, and two handles then share one drill', async () => {
   const [right, wrong] = [1, 2].map(() => ({ key: { value: randomBytes(32) } }));
   const backup = { target: at('encrypted'), onError() {}, onNote: vi.fn() };
