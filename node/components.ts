@@ -77,6 +77,7 @@ export function componentsOf(
     backupReads: parts.backupReads,
     loadRequests: parts.loadRequests,
     flushRequests: parts.flushRequests,
+    lastBackup: parts.lastBackup,
     writeFence: parts.writeFence,
     listeners: parts.listeners,
     watches: parts.watches,

@@ -1,24 +1,18 @@
 /**
- * What the node of an embedded database has seen of the clock, also while no backup ran. The next run of a continuous backup copies
+ * What a node has seen of the clock, also while no backup ran. The next run of a continuous backup copies
  * these notes into its series, where they show a step even after a reboot.
  */
+import type { ClockNote } from '../wire/messages/survey.ts';
 import { clockToleranceMs } from '../wire/version-lead.ts';
 
-/** In the node's directory. A continuous backup creates it, and the node keeps notes only if it exists. */
+/** In the directory of an embedded node. A continuous backup creates it, and the node keeps notes only if it exists. */
 export const clockNotesFile = 'clock.json';
 
-export interface ClockNote {
-  readonly boot: string;
-  readonly wallMs: number;
-  /** The time of day minus the uptime. */
-  readonly offsetMs: number;
-  /** How far the versions were ahead of the time of day. */
-  readonly leadMs: number;
-}
+export type { ClockNote };
 
 const notesMax = 100;
 
-export const isLeading = ({ leadMs }: ClockNote): boolean => leadMs > 2 * clockToleranceMs;
+export const isLeading = ({ leadMs }: Pick<ClockNote, 'leadMs'>): boolean => leadMs > 2 * clockToleranceMs;
 
 export const isSameClock = (earlier: ClockNote | undefined, later: ClockNote): boolean =>
   earlier?.boot === later.boot &&

@@ -21,7 +21,6 @@ import {
   type Read,
   type Resolve,
 } from '../../client/wire/messages/messages.ts';
-import { parseRecord } from '../../client/wire/messages/backup-record.ts';
 import { RangeFlag, type GetAt, type RangeMessage, type Watch } from '../../client/wire/messages/range-messages.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import { parseBody } from '../commit/body.ts';
@@ -80,7 +79,7 @@ export const permissions = {
   [Tag.watch]: range,
   [Tag.backupLeaves]: backUp,
   [Tag.backupRows]: backUp,
-  [Tag.backupTaken]: recordBackup,
+  [Tag.backupTaken]: backUp,
   // A lease belongs to one session (contention/reservations.ts).
   [Tag.giveUp]: anyLogin,
   [Tag.resolve]: unless(hasTicket, admin('ask for the outcome of a transaction without its ticket')),
@@ -154,14 +153,6 @@ function readEach(message: Get | Read | GetAt, { rights }: Principal, { spaceRul
 
 function backUp(_message: unknown, { rights }: Principal): string | null {
   return rights.operate && rights.mayRead('') ? null : 'back up: that needs operate, and read of []';
-}
-
-/** A permit or a refusal can stop the writes of all users. */
-function recordBackup(message: MessageOf<typeof Tag.backupTaken>, principal: Principal): string | null {
-  const record = parseRecord(namesOf(message)['record']);
-  const stopsWrites = Boolean(record?.refusal) || record?.report?.permit !== undefined;
-  const lack = stopsWrites && !principal.rights.mayWrite('') ? 'stop all writes: that needs write of []' : null;
-  return backUp(message, principal) ?? lack;
 }
 
 /** No encoded tuple sorts below this. */

@@ -19,7 +19,8 @@ import type { Levels } from '../membership/levels.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Notices } from '../reserved/notices.ts';
 import type { OwnCommits } from '../reserved/own-commits.ts';
-import { isOutdated, withRecord, type StoredRecord } from './stream-records.ts';
+import type { LeadNotes } from './lead-notes.ts';
+import { isOutdated, limitedTo, withRecord, type StoredRecord } from './stream-records.ts';
 import type { WriteFence } from './write-fence.ts';
 
 /** Milliseconds since 1970, in decimal digits. */
@@ -42,6 +43,7 @@ export interface LastBackupOptions {
   readonly ownCommits: Pick<OwnCommits, 'commit'>;
   readonly topology: Pick<Topology, 'view'>;
   readonly startedAtMs: number;
+  readonly leadNotes: Pick<LeadNotes, 'all' | 'tick'>;
   readonly writeFence: Pick<WriteFence, 'renew' | 'adopt' | 'withdrawPermits'>;
 }
 
@@ -71,12 +73,14 @@ export class LastBackup {
     if (levels.current < levelOfBackupRecord) return undefined;
     const [records, source] = [this.#current(), this.#read(sourceKey)];
     const reports = records.flatMap(({ report }) => report ?? []);
+    const clockNotes = this.#options.leadNotes.all;
     const others = {
       ...(reports.length > 0 && {
         lagMs: Math.max(...reports.map(({ lagMs }) => lagMs)),
         isBehind: reports.some(isBehind),
       }),
       ...(source !== '' && { source }),
+      ...(clockNotes.length > 0 && { clockNotes }),
       records,
       recordsVersion: this.#versionOf(recordsKey),
     };
@@ -84,6 +88,11 @@ export class LastBackup {
     const ageMs = Math.round(clock.wallMs - atMs);
     if (ageMs > -aheadMsMax) return { atMs, ageMs: Math.max(0, ageMs), ...others };
     return { atMs: null, ageMs: Math.round(nowMs() - startedAtMs), ...others };
+  }
+
+  tick(): void {
+    // Only a continuous backup reads the notes.
+    if (this.#versionOf(recordsKey) > 0) this.#options.leadNotes.tick();
   }
 
   /** For a node that takes over in a directory that is in use. The writer may be about to report that it has lost its lease. */
@@ -101,13 +110,18 @@ export class LastBackup {
     this.#isResuming = false;
     if (status === undefined)
       return client.send([Tag.failed, request, 'not-supported', `This needs feature level ${levelOfBackupRecord}.`]);
+    const isLimited = client.mayWriteAll === false;
     const commit = (body: Body, name?: string): void => {
       if (name !== undefined) this.#waitingSinceMs ??= this.#options.nowMs();
       ownCommits.commit(body, commitMs, ([tag]) => {
         if (tag !== Tag.committed)
           return client.send([Tag.failed, request, 'unavailable', 'The write was not confirmed.']);
         if (name !== undefined) this.#noteHeard(name);
-        client.send([Tag.statusIs, request, text === undefined ? {} : { isRecorded: true }]);
+        client.send([
+          Tag.statusIs,
+          request,
+          text === undefined ? {} : { isRecorded: true, ...(isLimited && { isLimited }) },
+        ]);
       });
     };
     const write = (key: Key, value: string, name?: string): void => commit([[], [key, Buffer.from(value)]], name);
@@ -115,9 +129,9 @@ export class LastBackup {
     // No permit follows if the backup is retired, or if a process of 0.4.0 writes it.
     if (text === undefined && (lagMs === null || (uint(lagMs) && isWriting !== false))) writeFence.withdrawPermits();
     if (text !== undefined) {
-      const record = parseRecord(text);
-      if (record === null)
-        return client.send([Tag.failed, request, 'invalid-argument', 'That is not a backup record.']);
+      const given = parseRecord(text);
+      if (given === null) return client.send([Tag.failed, request, 'invalid-argument', 'That is not a backup record.']);
+      const record = limitedTo(isLimited ? client.user : undefined, given, this.#stored());
       const { name, report, facts } = record;
       const live = status.records?.find((each) => each.name === name)?.report;
       // A process that has not noticed the writer yet must not replace its report.

@@ -3,6 +3,7 @@ import { BackupReads, type BackupReadsOptions } from './backup-reads.ts';
 import { BlockAnswers, type BlockAnswersOptions } from './block-answers.ts';
 import { FlushRequests } from './flush-requests.ts';
 import { LastBackup, type LastBackupOptions } from './last-backup.ts';
+import { LeadNotes, type LeadNotesOptions } from './lead-notes.ts';
 import { LoadRequests, type LoadRequestsOptions } from './load-requests.ts';
 import { Loading, type LoadingOptions } from './loading.ts';
 import { WriteFence, type WriteFenceOptions } from './write-fence.ts';
@@ -20,14 +21,15 @@ export interface BackupParts {
 export function backupPartsOf(
   options: BackupReadsOptions &
     BlockAnswersOptions &
-    Omit<LastBackupOptions, 'writeFence'> &
+    Omit<LastBackupOptions, 'writeFence' | 'leadNotes'> &
+    LeadNotesOptions &
     WriteFenceOptions &
     LoadingOptions &
     Omit<LoadRequestsOptions, 'loading'>,
 ): BackupParts {
   const loading = new Loading(options);
   const writeFence = new WriteFence(options);
-  const lastBackup = new LastBackup({ ...options, writeFence });
+  const lastBackup = new LastBackup({ ...options, writeFence, leadNotes: new LeadNotes(options) });
   return {
     backupReads: new BackupReads(options),
     blockAnswers: new BlockAnswers(options),

@@ -57,7 +57,7 @@ export async function beginRun(job: Job, cluster: RawCluster, standing: Standing
   const wasBlank = await isBlank(catalog);
   let fork = await forkOf(cluster, standing, position);
   const notes = (await target.options.clockNotes?.(target.options.dataDirectory)) ?? [];
-  const clockNotes = position && fork ? notesSince(notes, wallMsOf(fork.from)) : [];
+  const clockNotes = position && fork ? notesSince([...notes, ...records.clockNotes], wallMsOf(fork.from)) : [];
   const isInHistory = fork !== null && (await hasHistory(cluster, line, fork.fetched));
   const plan = fork !== null && isInHistory ? await planFor(catalog, fork.link) : null;
   if (plan === null) {

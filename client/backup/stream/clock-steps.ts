@@ -3,7 +3,7 @@
  *
  * The series has a version and a time for the end of each file. A step shows in four ways: the time goes back, it falls
  * behind the versions or the machine's uptime, or it stops being ahead of the store's (docs/how-backups-work.md).
- * Between two runs, the notes of an embedded database can show it too.
+ * Between two runs, the notes of the database can show it too.
  */
 import { isLeading, notesSince, type ClockNote } from '../../formats/clock-notes.ts';
 import { ticksPerMs, wallMsOf } from '../../wire/instants.ts';
@@ -111,8 +111,11 @@ export async function setBackMsBetween(catalog: Catalog, earlier: Branch | null,
   const after = later.start?.clock;
   if (earlier === null || earlier === later || after === undefined) return 0;
   const { clock: before, end } = await catalog.tail(earlier);
-  const last = [...notesAfter(end, later), after].findLast(({ boot }) => boot === before?.boot);
-  return before === undefined || last === undefined ? 0 : before.offsetMs - last.offsetMs;
+  const offsets = [...notesAfter(end, later), after]
+    .filter(({ boot }) => boot === before?.boot)
+    .map(({ offsetMs }) => offsetMs);
+  // The lowest counts, because a later suspension of the machine raises the offset again.
+  return before === undefined || offsets.length === 0 ? 0 : before.offsetMs - Math.min(...offsets);
 }
 
 /** What the database saw of the clock between the point and the start of the run. */

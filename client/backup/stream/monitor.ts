@@ -31,8 +31,8 @@ export const repeatMs = 30_000;
 const holdMsMax = 3_600_000;
 /** A lag that exceeds its limit by this much is an outage. */
 const severeMs = 5_000;
-const withoutPermit =
-  'The user of this backup may not write all keys, so the database will not refuse writes if another one takes its series over.';
+const limitedPermit =
+  'The user of this backup may not write all keys, so other users can go on writing if another database takes its series over.';
 
 export class Monitor {
   /** Whether this process has the lock, and has not begun to stop. */
@@ -56,7 +56,7 @@ export class Monitor {
   readonly #looks = inTurns();
   #stream: Stream | undefined;
   #hasStoodBy = false;
-  #isPermitDenied = false;
+  #hasWarnedOfPermit = false;
   /** While no run is going: nothing has changed from `stored` up to `checked`, or has since the time `sinceMs`. */
   #unstored: { stored: Version | undefined; checked: Version | undefined; sinceMs: number } | undefined;
   #reported = { atMs: -Infinity, state: '' };
@@ -169,26 +169,21 @@ export class Monitor {
       const words = { target: path.slice(-500), ...(problem !== undefined && { problem: problem.slice(0, 1_000) }) };
       const { lagMsMax, sender } = this.#options;
       const permit = this.#permit?.next(this.lease, () => void this.report().catch(() => {}));
-      const [report, lease] = [{ lagMs, lagMsMax, sender, isWriting, ...words }, this.lease?.id];
+      const [report, lease] = [
+        { lagMs, lagMsMax, sender, isWriting, ...words, ...(permit && { permit }) },
+        this.lease?.id,
+      ];
       this.#reported = { atMs: nowMs, state: this.#state };
       const record = { name, report, ...(facts && { facts }), ...(lease !== undefined && { lease }) };
-      if (permit === undefined) return tryRecord(this.#cluster, record);
-      let denials = 0;
-      const withPermit = (): Promise<boolean> =>
-        tryRecord(this.#cluster, { ...record, report: { ...report, permit } }, () => void denials++);
-      const isRecorded = await withPermit();
-      if (denials === 0) return isRecorded;
-      // A user who may record nothing for a while must not lose the permit for good. That time can end between two requests.
-      if (!(await tryRecord(this.#cluster, record))) return false;
-      await withPermit();
-      this.#isPermitDenied = denials > 1;
-      if (this.#isPermitDenied) this.#options.onAlert(withoutPermit, false);
-      return true;
+      return tryRecord(this.#cluster, record, () => {
+        if (!this.#hasWarnedOfPermit) this.#options.onAlert(limitedPermit, false);
+        this.#hasWarnedOfPermit = true;
+      });
     });
   }
 
   get #permit(): WritePermit | undefined {
-    return this.records?.isDrill === true || this.#isPermitDenied ? undefined : this.#options.permit();
+    return this.records?.isDrill === true ? undefined : this.#options.permit();
   }
 
   get #state(): string {

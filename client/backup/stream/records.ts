@@ -3,7 +3,7 @@ import { DtpError } from '../../wire/errors.ts';
 import { drillPrefix } from '../../wire/messages/backup-records.ts';
 import { addNames } from '../../wire/messages/fields.ts';
 import { Tag } from '../../wire/messages/messages.ts';
-import { streamLagMsMax, type BackupRecord, type StreamReport } from '../../wire/messages/survey.ts';
+import { streamLagMsMax, type BackupRecord, type ClockNote, type StreamReport } from '../../wire/messages/survey.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
 import { NodeCalls } from '../node-calls.ts';
@@ -53,6 +53,7 @@ export interface Records {
   /** A writer of 0.4.0 has the empty name. */
   readonly reports: ReadonlyMap<string, StreamReport>;
   readonly nextEpoch: number;
+  readonly clockNotes: readonly ClockNote[];
   /** As the nodes keep them. */
   readonly all: readonly BackupRecord[];
 }
@@ -82,28 +83,36 @@ export async function readRecords(cluster: RawCluster, line: string): Promise<Re
     positions,
     reports,
     nextEpoch,
+    clockNotes: newest?.clockNotes ?? [],
     all: newest?.records ?? [],
   };
 }
 
-/** Resolves to false if the node is of 0.4.0, and has taken only the lag. */
-export async function writeRecord(calls: NodeCalls, record: BackupRecord & { facts?: Facts }): Promise<boolean> {
+/** Resolves to false if the node is of 0.4.0, and has taken only the lag. `onLimited`: the permit spares other users. */
+export async function writeRecord(
+  calls: NodeCalls,
+  record: BackupRecord & { facts?: Facts },
+  onLimited?: () => void,
+): Promise<boolean> {
   const names = { record: JSON.stringify(record), ...(record.report && { lagMs: record.report.lagMs }) };
   const [, , answer] = await calls.askAny(0, (request) => addNames([Tag.backupTaken, request, 0], names), Tag.statusIs);
-  return (answer as { isRecorded?: boolean }).isRecorded === true;
+  const { isRecorded, isLimited } = answer as { isRecorded?: boolean; isLimited?: boolean };
+  if (isLimited === true && record.report?.permit !== undefined) onLimited?.();
+  return isRecorded === true;
 }
 
-/** Like `writeRecord`, but soon resolves to false if the database cannot write. `onDenied`: the user lacks a right. */
+/** Like `writeRecord`, but soon resolves to false if the database cannot write. */
 export function tryRecord(
   { calls, options }: RawCluster,
   record: BackupRecord & { facts?: Facts },
-  onDenied?: () => void,
+  onLimited?: () => void,
 ): Promise<boolean> {
-  return writeRecord(new NodeCalls(calls.router, { ...options, timeoutMs: recordMs }), record).catch((error: Error) => {
-    if (!(error instanceof DtpError)) throw error;
-    if (error.code === 'not-allowed') onDenied?.();
-    return false;
-  });
+  return writeRecord(new NodeCalls(calls.router, { ...options, timeoutMs: recordMs }), record, onLimited).catch(
+    (error: Error) => {
+      if (!(error instanceof DtpError)) throw error;
+      return false;
+    },
+  );
 }
 
 /** Replaces the facts about the database's restore. */

@@ -42,7 +42,7 @@ export interface RunStart {
   readonly timeMs: number;
   /** Of the database's clock when the run began. A slow response can only have raised it. */
   readonly clock?: ClockSetting | undefined;
-  /** What an embedded database has seen of the clock since its last run. */
+  /** What the database has seen of the clock since its last run. */
   readonly clockNotes?: readonly ClockNote[] | undefined;
   /** The state at `from`. Without it, the run begins with a backup. */
   readonly parent: Link | null;

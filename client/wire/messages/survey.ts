@@ -72,6 +72,8 @@ export interface StreamReport {
 export interface Permit {
   readonly forMs: number;
   readonly untilMs: number;
+  /** Set by the node if the sender may not write all keys. The permit then limits only this user. */
+  readonly user?: string | undefined;
 }
 
 export const isBehind = ({ lagMs, lagMsMax, problem }: StreamReport): boolean =>
@@ -93,7 +95,24 @@ export interface BackupRecord {
   /** The ID of the lease with which a process of this database has last written to the series. */
   readonly lease?: string;
   /** Another database has taken the series over from the run with this epoch. Null withdraws it. */
-  readonly refusal?: { readonly epoch: number; readonly message: string } | null;
+  readonly refusal?: Refusal | null;
+}
+
+export interface Refusal {
+  readonly epoch: number;
+  readonly message: string;
+  /** Set by the node if no sender may write all keys. Only their own writes are refused then. */
+  readonly users?: readonly string[] | undefined;
+}
+
+export interface ClockNote {
+  /** Empty if the note is about the cluster's time, which has no uptime. */
+  readonly boot: string;
+  readonly wallMs: number;
+  /** The time of day minus the uptime. */
+  readonly offsetMs: number;
+  /** How far the versions were ahead of the time of day. */
+  readonly leadMs: number;
 }
 
 export interface BackupStatus {
@@ -108,6 +127,8 @@ export interface BackupStatus {
   /** Both are absent before 0.5.0. */
   readonly records?: readonly BackupRecord[];
   readonly recordsVersion?: number;
+  /** The last times at which the versions got ahead of the cluster's time. */
+  readonly clockNotes?: readonly ClockNote[];
   /** The `momentId` of what the cluster was restored from. */
   readonly source?: string;
 }

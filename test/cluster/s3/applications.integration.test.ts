@@ -1,11 +1,9 @@
 /** Applications that protect themselves, against a versioned bucket. */
 import { randomBytes } from 'node:crypto';
-import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { DtpError, open, verifyBackups } from '../../../client/index.ts';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { open, verifyBackups } from '../../../client/index.ts';
 import { RawCluster } from '../../../client/backup/cluster.ts';
 import { writeRecord } from '../../../client/backup/stream/records.ts';
-import { NodeCalls } from '../../../client/backup/node-calls.ts';
-import { Tag } from '../../../client/wire/messages/messages.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { newPath, opened } from '../../unit/embedded/helpers.ts';
 import { start } from '../embedded-programs.ts';
@@ -34,35 +32,6 @@ it.each(['open', 'backup'])('callers that go on during close lose no acknowledge
   const next = await opened(':memory:', { encryption });
   await next.restore(target, { s3 });
   expect(await next.get('n')).toBeGreaterThanOrEqual(acknowledged);
-});
-
-it('a user who may not stop all writes can still protect a database', async () => {
-  const [{ s3 }, onError, { askAny }] = [await startMockStore(), vi.fn(), NodeCalls.prototype];
-  const spy = vi.spyOn(NodeCalls.prototype, 'askAny').mockImplementation(function (first, make, ...rest) {
-    // As node/access/permissions.ts answers such a user.
-    const isDenied = make(0)[0] === Tag.backupTaken && JSON.stringify(make(0)).includes('permit');
-    return isDenied ? Promise.reject(new DtpError('not-allowed', 'denied')) : askAny.call(this, first, make, ...rest);
-  });
-  onTestFinished(() => spy.mockRestore());
-  const db = await opened(':memory:', { backup: { target, s3, onError } });
-  await db.set('order', 'paid');
-  await db.flushBackup({ timeoutMs: 20_000 });
-  expect(onError.mock.calls.join()).toContain('may not write all keys');
-});
-
-it.each([1, 2])('a user who is denied %i reports keeps the write permit', async (count) => {
-  const [{ s3 }, onError, { askAny }] = [await startMockStore(), vi.fn(), NodeCalls.prototype];
-  const db = await opened(':memory:', { backup: { target, s3, onError } });
-  const reports = [];
-  const spy = vi.spyOn(NodeCalls.prototype, 'askAny').mockImplementation(function (first, make, ...rest) {
-    const text = JSON.stringify(make(0));
-    const isDenied = text.includes('isWriting') && reports.push(text) <= count;
-    return isDenied ? Promise.reject(new DtpError('not-allowed', 'denied')) : askAny.call(this, first, make, ...rest);
-  });
-  onTestFinished(() => spy.mockRestore());
-  while (reports.length < 3) await db.add('n', 1).then(() => db.flushBackup({ timeoutMs: 20_000 }));
-  expect(reports[2]).toContain('permit');
-  expect(onError.mock.calls.join()).not.toContain('may not write all keys');
 });
 
 it('a node that moves to another process still waits for the writer that has lost its lease', async () => {

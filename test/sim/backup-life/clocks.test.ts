@@ -1,7 +1,8 @@
 /** Restores by time after a clock was set back. The store's clock is always right. */
 import { beforeAll, expect, it } from 'vitest';
 import { pickMoment } from '../../../client/backup/stream/pick.ts';
-import { entriesIn } from '../../unit/backup/scene.ts';
+import { readRecords, writeRecord } from '../../../client/backup/stream/records.ts';
+import { entriesIn, inCluster } from '../../unit/backup/scene.ts';
 import { Machine, newSite, useVirtualTime } from './machine.ts';
 
 beforeAll(useVirtualTime);
@@ -24,6 +25,8 @@ async function story() {
     kill: () => machine.host.crash(),
     boot: () => machine.boot(3_600_000),
     reboot: () => (machine.bootId += ' again'),
+    cluster: () => (machine.hasClockFile = false),
+    suspend: (ms) => ((machine.suspendedMs += +ms), world.runFor(+ms)),
     restoreHere: () => machine.boot(3_600_000).then(() => (here = machine.job.target)),
     open: () => settle(machine.open(options)),
     backup: () => settle(machine.continuous.stream.backUp()),
@@ -170,6 +173,24 @@ it.each([
     'right refused right',
     'right refused right',
   ],
+  [
+    'in a cluster that was fast only while no backup ran',
+    'cluster write open mark stop jump:20000 boot write jump:-20000 write mark stop wait:30000 boot open write mark stop',
+    'right refused right',
+    'right refused right',
+  ],
+  [
+    'before a start without a backup, and a suspension',
+    `${fastRun} wait:5000 mark wait:70000 boot stop suspend:90000 boot open write stop`,
+    'right right',
+    'right refused',
+  ],
+  [
+    'never, but suspended',
+    'write open mark stop boot write mark stop suspend:90000 boot write mark open write stop',
+    'right right right',
+    'right right right',
+  ],
   ['after the last run', `${fastRun} wait:5000 mark wait:70000 restoreHere`, 'right refused', 'right refused'],
   [
     'wrongly, and then corrected',
@@ -180,6 +201,24 @@ it.each([
 ])('a clock is set back %s', async (_name, text, onS3, onDisk) => {
   expect(await (await story()).play(text)).toEqual({ onS3, onDisk });
 });
+
+it('three nodes note a step of the cluster’s time, but not one wrong clock', () =>
+  inCluster(
+    async ({ db, raw, cluster, sleep }) => {
+      await writeRecord(raw.calls, { name: 'shop' });
+      const notesAfter = async (ids, ms) => {
+        for (const id of ids) cluster.shiftClock(id, ms);
+        await db.add('a', 1).then(() => sleep(4_000));
+        return (await readRecords(raw, '')).clockNotes.length;
+      };
+      expect([
+        await notesAfter(['n1'], -60_000),
+        await notesAfter(['n2', 'n3'], -60_000),
+        await notesAfter([], 0),
+      ]).toEqual([0, 3, 3]);
+    },
+    { nodes: 3 },
+  ));
 
 it('only the store reveals a correction that is followed by a long pause and a reboot', async () => {
   const text =

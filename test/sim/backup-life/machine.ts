@@ -44,6 +44,10 @@ export class Machine {
   readonly #leases = new Map<string, unknown>();
   #runtime: ReturnType<Host['boot']>;
   #clockNotes: ClockNote[] = [];
+  /** False for the node of a cluster. */
+  hasClockFile = true;
+  /** The uptime stands still in this time. */
+  suspendedMs = 0;
   #ended: AbortController;
   #running: Promise<unknown> | undefined;
 
@@ -72,7 +76,12 @@ export class Machine {
     const node = new Node(runtime, { ...config, history: { ...config.history, windowMs } }, 'n1');
     await settle(new Promise((ready) => node.start(ready)));
     const wallMs = runtime.clock.wallMs();
-    const note = { boot: this.bootId, wallMs, offsetMs: wallMs - this.#site.store.nowMs, leadMs: node.clockLeadMs };
+    const note = {
+      boot: this.bootId,
+      wallMs,
+      offsetMs: wallMs - this.#site.store.nowMs + this.suspendedMs,
+      leadMs: node.clockLeadMs,
+    };
     this.#clockNotes = withNote(this.#clockNotes, note);
     const router = await settle(Router.open(settingsOf({ nodes: [embeddedUrl] }), runtime));
     [this.db, this.raw, this.#ended] = [new Database(router), new RawCluster(router), new AbortController()];
@@ -89,8 +98,8 @@ export class Machine {
       else if (!this.#leases.has(id) || this.#leases.get(id) === runtime) return null;
       return async (isEntryGone) => void (isEntryGone ? this.#leases.delete(id) : this.#leases.set(id, null));
     };
-    const uptime = () => ({ boot: this.bootId, ms: store.nowMs, wallMs: runtime.clock.wallMs() });
-    const clockNotes = () => Promise.resolve(this.#clockNotes);
+    const uptime = () => ({ boot: this.bootId, ms: store.nowMs - this.suspendedMs, wallMs: runtime.clock.wallMs() });
+    const clockNotes = () => Promise.resolve(this.hasClockFile ? this.#clockNotes : []);
     const options = {
       signal,
       unencrypted: true,

@@ -1,9 +1,10 @@
-import { expect, it } from 'vitest';
-import { addNames } from '../../../client/wire/messages/fields.ts';
+import { expect, it, vi } from 'vitest';
+import { RawCluster } from '../../../client/backup/cluster.ts';
+import { writeRecord } from '../../../client/backup/stream/records.ts';
+import { routerOf } from '../../../client/router-of.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
-import { permissions } from '../../../node/access/permissions.ts';
-import { Rights } from '../../../node/access/rights.ts';
 import { WriteFence } from '../../../node/backup/write-fence.ts';
+import { inCluster } from './scene.ts';
 
 const report = { lagMs: 0, lagMsMax: 1_000, sender: 'first', isWriting: true };
 const permit = { forMs: 10_000, untilMs: 10_000 };
@@ -36,14 +37,27 @@ it.each([true, false])('another process withdraws the permit only if it is the w
   expect(writesAfter(11)).toBe(isWriting);
 });
 
-it('a user who may only back up cannot stop the writes', () => {
-  const records = [{ report }, { report: { ...report, permit } }, { refusal: { epoch: 9, message: 'stop' } }];
-  const allowed = (write: string[]) =>
-    records.map((record) => {
-      const message = addNames([Tag.backupTaken, 0, 0], { record: JSON.stringify({ name: 'shop', ...record }) });
-      const rights = new Rights([{ read: [''], write, operate: true, admin: false }]);
-      return permissions[Tag.backupTaken](message, { rights }) === null;
-    });
-  expect(allowed([])).toEqual([true, false, false]);
-  expect(allowed([''])).toEqual([true, true, true]);
-});
+it('a user who may not write all keys stops only its own writes', () =>
+  inCluster(
+    async ({ db, cluster }) => {
+      const [ann, bob] = await Promise.all(['ann', 'bob'].map((user) => cluster.connect({ user })));
+      const onLimited = vi.fn();
+      const writersAfter = async (sender, fields) => {
+        await writeRecord(new RawCluster(routerOf(sender), {}).calls, { name: 'shop', ...fields }, onLimited);
+        const write = (each, i) =>
+          each.set(['shop', i], 1, { timeoutMs: 500 }).then(
+            () => 'done',
+            ({ code }) => code,
+          );
+        return (await Promise.all([ann, bob, db].map(write))).join(' ');
+      };
+      const lapsed = { ...report, permit: { forMs: 0, untilMs: 0, user: 'bob' } };
+      const refusal = { epoch: 9, message: 'stop', users: ['bob'] };
+      expect(await writersAfter(ann, { report: lapsed })).toBe('unavailable done done');
+      expect(await writersAfter(ann, { refusal })).toBe('backup-refused done done');
+      expect(await writersAfter(bob, { refusal })).toBe('backup-refused backup-refused done');
+      for (const sender of [db, ann]) expect(await writersAfter(sender, { refusal })).not.toContain('done');
+      expect(onLimited).toHaveBeenCalledOnce();
+    },
+    { roles: { shop: { read: [[]], write: [['shop']], operate: true } }, users: { ann: ['shop'], bob: ['shop'] } },
+  ));

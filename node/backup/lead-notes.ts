@@ -1,0 +1,60 @@
+/** Notes in a system key when the versions get ahead of the cluster's time, which may happen while no backup runs to see it. */
+import { isLeading, parseNotes, type ClockNote } from '../../client/formats/clock-notes.ts';
+import { Tag } from '../../client/wire/messages/messages.ts';
+import { reservedKey } from '../../client/wire/placement/reserved-keys.ts';
+import type { HybridClock } from '../commit/clock.ts';
+import type { Levels } from '../membership/levels.ts';
+import type { Notices } from '../reserved/notices.ts';
+import type { OwnCommits } from '../reserved/own-commits.ts';
+
+const key = reservedKey('backup-clock');
+const level = 6;
+/** Every status has them. */
+const notesMax = 16;
+const retryMs = 1_000;
+
+export interface LeadNotesOptions {
+  readonly clock: Pick<HybridClock, 'leadMs' | 'clusterTime'>;
+  readonly nowMs: () => number;
+  readonly levels: Pick<Levels, 'current'>;
+  readonly notices: Pick<Notices, 'get'>;
+  readonly ownCommits: Pick<OwnCommits, 'write'>;
+}
+
+export class LeadNotes {
+  readonly #options: LeadNotesOptions;
+  /** The smallest lead since the last note. Only a step raises the lead. */
+  #leastMs = 0;
+  #unstored: ClockNote | undefined;
+  #dueMs = -Infinity;
+
+  constructor(options: LeadNotesOptions) {
+    this.#options = options;
+  }
+
+  get all(): ClockNote[] {
+    return parseNotes(Buffer.from(this.#options.notices.get(key)?.value ?? Buffer.from('[]')).toString());
+  }
+
+  tick(): void {
+    const { clock, nowMs, levels } = this.#options;
+    if (levels.current < level || !clock.clusterTime.isKnown) return;
+    const { leadMs } = clock;
+    this.#leastMs = Math.min(this.#leastMs, leadMs);
+    if (this.#unstored === undefined && isLeading({ leadMs: leadMs - this.#leastMs })) {
+      this.#unstored = { boot: '', offsetMs: 0, wallMs: Math.round(clock.clusterTime.nowMs), leadMs };
+      this.#leastMs = leadMs;
+    }
+    if (this.#unstored !== undefined && nowMs() >= this.#dueMs) this.#store(this.#unstored);
+  }
+
+  #store(note: ClockNote): void {
+    const { nowMs, notices, ownCommits } = this.#options;
+    const value = Buffer.from(JSON.stringify([...this.all, note].slice(-notesMax)));
+    this.#dueMs = Infinity;
+    ownCommits.write(key, value, notices.get(key)?.version ?? 0, ([tag]) => {
+      this.#dueMs = nowMs() + retryMs;
+      if (tag === Tag.committed) this.#unstored = undefined;
+    });
+  }
+}
