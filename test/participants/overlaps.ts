@@ -15,6 +15,7 @@ const schema = `
   CREATE FUNCTION sign() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO audit VALUES (NEW.n, ${user}); RETURN NEW; END $$;
   CREATE FUNCTION positive() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN ASSERT NEW.n > 0; RETURN NEW; END $$;
   ${deferred('payments', 'sign')}; ${deferred('refunds', 'sign')}; ${deferred('fees', 'positive')};
+  CREATE TABLE tips (n int); CREATE CONSTRAINT TRIGGER tips AFTER INSERT ON tips DEFERRABLE FOR EACH ROW EXECUTE FUNCTION sign();
   CREATE ROLE clerk; CREATE TABLE notes (id int PRIMARY KEY, owner text, n int); CREATE VIEW all_notes AS TABLE notes;
   CREATE TABLE drafts (LIKE notes); GRANT ALL ON notes, all_notes, drafts, counter, accounts TO clerk;
   ALTER TABLE notes ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON notes USING (owner IN (${user}, 'all'));
@@ -23,7 +24,7 @@ const schema = `
   CREATE SCHEMA archive; CREATE TABLE archive.accounts (LIKE accounts);
   CREATE TABLE archive.links (id int UNIQUE, next int REFERENCES archive.links (id) INITIALLY DEFERRED);
   CREATE TABLE folders (id int PRIMARY KEY); CREATE TABLE sheets (folder int REFERENCES folders ON DELETE CASCADE)`;
-const dropSchema = `DROP TABLE audit, payments, refunds, fees, notes, drafts, folders, sheets CASCADE; DROP FUNCTION sign(), positive;
+const dropSchema = `DROP TABLE audit, payments, refunds, fees, tips, notes, drafts, folders, sheets CASCADE; DROP FUNCTION sign(), positive;
   DROP SCHEMA archive CASCADE; DROP OWNED BY clerk; DROP ROLE clerk`;
 const reset = `DELETE FROM audit; DELETE FROM fees; DELETE FROM notes; DELETE FROM drafts; DELETE FROM archive.accounts;
   INSERT INTO archive.accounts VALUES (10, 0); DELETE FROM archive.links;
@@ -53,6 +54,8 @@ function statementOf(dialect, step, args) {
     discard: 'DELETE FROM folders',
     sheets: 'SELECT folder FROM sheets',
     defer: `INSERT INTO payments VALUES (${first ?? 1})`,
+    deferAll: 'SET CONSTRAINTS ALL DEFERRED',
+    tip: `INSERT INTO tips VALUES (${first ?? 1})`,
     refund: 'INSERT INTO refunds VALUES (9)',
     fee: `INSERT INTO fees VALUES (${first ?? 1})`,
     add: `UPDATE accounts SET n = n + 1 WHERE id = ${first}`,
@@ -160,6 +163,7 @@ const right = {
     'a.begin a.add.10 pool.upsert.30 pool.get.30 a.commit',
     'a.begin a.set a.defer a.rollback b.begin b.defer.2 b.commit',
     'a.begin a.look pool.defer a.set a.commit',
+    'a.begin a.deferAll a.set a.tip a.commit pool.tip.2 pool.audit',
     'a.begin a.look b.begin b.set b.defer b.commit a.commit',
     'a.begin a.set pool.defer a.commit',
     'a.begin a.set a.defer b.begin b.look b.commit a.commit',
@@ -204,6 +208,8 @@ const wrong = {
     'a.begin a.savepoint a.look b.begin b.readOnly a.release b.write b.commit a.commit',
     'a.begin a.look b.begin b.add.20 a.setFrom b.rollback a.look a.commit',
     'a.begin a.discard pool.sheets a.rollback',
+    'a.begin a.look b.begin b.deferAll b.commit a.tip a.set a.commit',
+    'a.begin a.deferAll a.look pool.tip a.set a.commit',
     'a.begin a.defer b.begin b.defer.2 b.commit pool.audit a.commit',
     'a.begin a.set a.defer b.begin b.savepoint b.look a.commit b.undo b.commit',
     'all.clerk a.begin a.set a.erase.3 pool.notes a.commit',
