@@ -12,10 +12,12 @@ import { decodeValue, encodeValue } from '../wire/values/values.ts';
 
 /** Of index functions with their helpers. */
 export interface SourceHashes {
+  /** Of the function alone, which every runtime can read. */
+  readonly own: string;
   /** Two builds of one program can differ here. */
   readonly code: string;
   readonly constants: string;
-  /** Of captured values that may be caches. */
+  /** Of what often changes without effect: values that may be caches, and the conversions of the schema. */
   readonly state: string;
   /** Something could not be read, so equal hashes prove nothing. */
   readonly isPartial?: boolean;
@@ -24,6 +26,7 @@ export interface SourceHashes {
 /** A build of the index functions that has agreed with all rows. A write by another build removes the optional fields. */
 export interface RecordedBuild {
   readonly source: SourceHashes;
+  /** By the cluster's timestamps. */
   readonly quietSinceMs?: number;
   /** It has written or compared every row. */
   readonly isCurrent?: boolean;

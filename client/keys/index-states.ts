@@ -5,7 +5,7 @@
  * "not built".
  */
 import type { SourceHashes } from '../formats/space-record.ts';
-import { isEditedSource, isSameSource } from './identity/function-source.ts';
+import { isEditedSource, isKeptSource } from './identity/function-source.ts';
 import { isPlainObject, type Index, type TenantFamily } from './indexes.ts';
 import { schemaVersionFor, type SpaceDefinition } from './space.ts';
 
@@ -42,7 +42,7 @@ export function serves(state: unknown, defined: DefinedIndex): boolean {
   const { space, index } = defined;
   const { version } = schemaVersionFor(space);
   if (version === state.version) return !isEditedSource(state.source, index.source);
-  if (version < state.version || isSameSource(state.source, index.source)) return true;
+  if (version < state.version || isKeptSource(state.source, index.source)) return true;
   return space.versioning?.namesIndex(index.name, state.version) === true;
 }
 
@@ -58,15 +58,10 @@ export function mayServe(state: unknown, { space, index }: DefinedIndex): boolea
   return state.unique === index.isUnique && (state.global === true) === index.isGlobal && hasSameFunction && isCovered;
 }
 
-/** Whether the state serves the definition, and was written by the same version, or by a later one with the same function. */
+/** Whether the state serves the definition, and was written by the same version or a later one. */
 export function isConfirmed(state: unknown, defined: DefinedIndex): boolean {
   const { version } = schemaVersionFor(defined.space);
-  if (!serves(state, defined)) return false;
-  if (defined.index.isOfTable || !isBuiltState(state)) return defined.index.isOfTable;
-  return (
-    state.version === version ||
-    (state.version > version && !state.source.isPartial && isSameSource(state.source, defined.index.source))
-  );
+  return serves(state, defined) && (defined.index.isOfTable || (isBuiltState(state) && state.version >= version));
 }
 
 /** The state of an index that is complete for this definition. It goes on serving the earlier versions that `before` served. */

@@ -79,7 +79,8 @@ export function knownTrust(router: Router, defined: DefinedIndex, moment: Moment
   const trust = heldTrust(router, defined, moment);
   if (trust === undefined || !isCoverageKnown(router, defined, trust.state, moment)) return undefined;
   if (!hasBuilds(defined, trust.state)) return trust;
-  return knowsRecordOf(router, defined, trust.state) && isBuildAdmitted(router, defined.space, 'lookup', defined.family)
+  return knowsRecordOf(router, defined, trust.state) &&
+    isBuildAdmitted(router, defined.space, trust.state, defined.family)
     ? trust
     : undefined;
 }
@@ -100,7 +101,7 @@ export async function requireAgreement(
   await requireCoverage(router, defined, state, moment);
   if (!hasBuilds(defined, state)) return;
   if (!knowsRecordOf(router, defined, state)) await recordFor(router, defined.space);
-  await requireBuild(router, defined.space, 'lookup', defined.family);
+  await requireBuild(router, defined.space, state, defined.family);
 }
 
 /**
@@ -204,7 +205,7 @@ function reasonOf({ space, index }: DefinedIndex, state: unknown): [reason: stri
   const hint = mayBeKept
     ? ' If the functions in migrations leave its values as they are, name it in keepsIndexes.'
     : mayServe(state, { space, index })
-      ? ' Its function, a constant, a helper or a default differs. If it gives the same values, name the index in keepsIndexes.'
+      ? ' Its function, a constant or a helper differs. If it gives the same values, name the index in keepsIndexes.'
       : '';
   return [`is not built for version ${version} yet`, `db.migrate(space) builds it.${hint}`];
 }

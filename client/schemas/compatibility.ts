@@ -1,7 +1,7 @@
 /** Compares a versioned definition with the record of its space, and makes the record that puts it into force. */
 import type { MigrationProgress, RecordedIndex, SourceHashes, SpaceRecord } from '../formats/space-record.ts';
 import { inspect } from '../inspect.ts';
-import { combinedSource, isEditedSource, isSameSource } from '../keys/identity/function-source.ts';
+import { combinedSource, isEditedSource, isKeptSource } from '../keys/identity/function-source.ts';
 import type { Index } from '../keys/indexes.ts';
 import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../keys/space.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -142,10 +142,10 @@ function changeOfIndex({ indexes, versioning }: SpaceDefinition, old: IndexInFor
   if (versioning?.keepsIndex(old.name, from) === false) return 'its migration functions may change the indexed values';
   const isSame =
     (old.fingerprint ?? index.fingerprint) === index.fingerprint &&
-    isSameSource(old.source ?? index.source, index.source);
+    isKeptSource(old.source ?? index.source, index.source);
   return isSame || versioning?.namesIndex(old.name, from) === true
     ? undefined
-    : 'it changes the function of that index, or a constant, helper or default that it uses';
+    : 'it changes the function of that index, or a constant or helper that it uses';
 }
 
 /** @throws DtpError `space-outdated` unless the definition can maintain all these indexes of the earlier version `from`. */

@@ -24,6 +24,8 @@ export interface Stored {
   readonly record: SpaceRecord;
 }
 
+export type Change = (current: SpaceRecord) => SpaceRecord | undefined | Promise<SpaceRecord | undefined>;
+
 interface Known {
   stored?: Stored;
   /** The handle's count when it learned `stored`. */
@@ -94,7 +96,7 @@ function shared(known: Known, start: () => Promise<Stored>): Promise<Stored> {
 export function changeRecord(
   router: Router,
   name: string,
-  change: (current: SpaceRecord) => SpaceRecord | undefined | Promise<SpaceRecord>,
+  change: Change,
   { timeoutMs, signal }: OperationOptions = {},
 ): Promise<SpaceRecord> {
   const id = spaceIdOf(name);

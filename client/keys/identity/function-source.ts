@@ -33,6 +33,8 @@ class Description {
   readonly code: unknown[] = [];
   readonly literals: string[] = [];
   readonly captured: string[] = [];
+  /** What depends on the machine, or on the release of the runtime. */
+  readonly settings: unknown[] = [];
   /** The captured values may differ between two runs of one program. */
   hasState = false;
   isPartial = false;
@@ -101,12 +103,16 @@ class Description {
     const tag = Object.prototype.toString.call(value).slice('[object '.length, -1);
     const prototype = Object.getPrototypeOf(value) as object | null;
     this.captured.push(tag);
+    // Each compiler has its own form of a module.
+    this.hasState ||= tag === 'Module' || '__esModule' in value;
     if (types.isDate(value)) this.add(value.getTime());
     else if (ArrayBuffer.isView(value))
       this.add(hash('sha256', Buffer.from(value.buffer, value.byteOffset, value.byteLength)));
-    else if (tag.startsWith('Intl.') && 'resolvedOptions' in value)
-      this.add((value as Intl.Collator).resolvedOptions());
-    else if (tag !== 'TextEncoder') {
+    else if (tag.startsWith('Intl.') && 'resolvedOptions' in value) {
+      const { timeZone, ...others } = (value as Intl.DateTimeFormat).resolvedOptions();
+      this.add(timeZone);
+      this.settings.push(others);
+    } else if (tag !== 'TextEncoder') {
       if (Array.isArray(value) || types.isMap(value) || types.isSet(value)) for (const each of value) this.add(each);
       else if (tag === 'Object' || tag === 'Module') this.#properties(value, Reflect.ownKeys(value));
       else this.isPartial = true;
@@ -127,38 +133,51 @@ class Description {
   }
 }
 
-export function sourceHashesOf(fn: unknown, schema?: unknown): SourceHashes {
+function describe(values: () => unknown): Description {
   const description = new Description();
   try {
-    description.add(fn);
-    for (const { path, how } of conversionsIn(schema, syntaxOf(fn).fields)) {
-      description.code.push(path);
-      if (typeof how === 'function') description.add(how);
-      else description.code.push(how);
-    }
+    description.add(values());
   } catch {
     // A limit was reached, or a getter of the application has thrown.
     description.isPartial = true;
   }
-  const { code, literals, captured, hasState, isPartial } = description;
-  const [constants, state] = hasState || isPartial ? [[], captured] : [captured, []];
+  return description;
+}
+
+export function sourceHashesOf(fn: unknown, schema?: unknown): SourceHashes {
+  const { tokens, fields } = syntaxOf(fn);
+  const { code, literals, captured, settings, hasState, isPartial } = describe(() => fn);
+  const conversions = describe(() => conversionsIn(schema, fields));
+  const mayVary = hasState || isPartial;
   return {
-    code: hashOf(code),
-    constants: hashOf([literals, constants]),
-    state: hashOf(state),
-    ...(isPartial && { isPartial }),
+    own: hashOf(tokens.map((each) => (typeof each === 'string' ? each : 'value' in each && textOf(each.value)))),
+    code: hashOf([code, mayVary]),
+    constants: hashOf([literals, mayVary || captured]),
+    state: hashOf([mayVary && captured, settings, conversions]),
+    ...((isPartial || conversions.isPartial) && { isPartial: true }),
   };
 }
 
 export function combinedSource(sources: readonly SourceHashes[]): SourceHashes {
   const of = (part: keyof SourceHashes): string => hashOf(sources.map((each) => each[part]));
   const isPartial = sources.some((each) => each.isPartial);
-  return { code: of('code'), constants: of('constants'), state: of('state'), ...(isPartial && { isPartial }) };
+  return {
+    own: of('own'),
+    code: of('code'),
+    constants: of('constants'),
+    state: of('state'),
+    ...(isPartial && { isPartial }),
+  };
 }
 
+/** Whether the functions are known to give every row the same values. */
 export const isSameSource = (a: SourceHashes, b: SourceHashes): boolean =>
-  a.code === b.code && a.constants === b.constants && a.state === b.state;
+  !a.isPartial && !b.isPartial && a.code === b.code && a.constants === b.constants && a.state === b.state;
 
 /** No compiler changes only a constant, so the program was edited. */
 export const isEditedSource = (a: SourceHashes, b: SourceHashes): boolean =>
-  a.code === b.code && a.isPartial === b.isPartial && a.constants !== b.constants;
+  a.code === b.code && a.constants !== b.constants;
+
+/** Whether no function, helper or constant is known to differ. The rows decide on the rest. */
+export const isKeptSource = (a: SourceHashes, b: SourceHashes): boolean =>
+  a.code === b.code ? a.constants === b.constants : a.own === b.own && (a.isPartial === true || b.isPartial === true);

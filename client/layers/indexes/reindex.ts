@@ -13,7 +13,7 @@ import { forgetPlainWrites, forgetUse, noteUse } from '../../ranges/index-warnin
 import { present } from '../../ranges/instant.ts';
 import { entriesOfIndex, entriesOfIndexes, rowsOfSpace, scan } from '../../ranges/scan.ts';
 import { routerOf } from '../../router-of.ts';
-import { buildCheckOf } from '../../schemas/builds/build-check.ts';
+import { reportWrite } from '../../schemas/builds/build-check.ts';
 import { requireCompatible } from '../../schemas/compatibility.ts';
 import { readRecord } from '../../schemas/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
@@ -83,8 +83,10 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
     renewsUpTo: -1,
     plan: (row) => entriesPlan(space, row),
     transaction: (step) =>
-      db.transaction((tx) => {
-        if (claim !== undefined) tx.claim(space.name, claim);
+      db.transaction(async (tx) => {
+        if (claim === undefined) return step(tx);
+        await reportWrite(router, space);
+        tx.claim(space.name, claim);
         return step(tx);
       }, calls),
     counts,
@@ -131,9 +133,6 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
       forgetUse(router, space.name, index.name);
       noteUse(router, index);
     }
-    // Another build may have compared the rows during the repair.
-    if (claim !== undefined)
-      await buildCheckOf(router, space, await readRecord(router, space.name, calls)).reportWrite();
     return reindexed();
   };
   return reportingProgress(steps, () => ({
@@ -160,10 +159,8 @@ async function claimOf(
   if (space.versioning === undefined) return undefined;
   const record = await readRecord(router, space.name, calls);
   requireCompatible(space, record);
-  if (record.version === space.versioning.version && record.migration === null && drop.length === 0) {
-    await buildCheckOf(router, space, record).reportWrite();
+  if (record.version === space.versioning.version && record.migration === null && drop.length === 0)
     return record.version;
-  }
   const message =
     `Space ${inspect(space.name)} has a version, so db.migrate(space) builds and drops its indexes. ` +
     'After that has finished, reindex can repair them.';

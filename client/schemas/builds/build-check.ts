@@ -3,7 +3,8 @@ import type { Router } from '../../connection/routing.ts';
 import { afterWriteBy, buildIn, withBuild, withoutBuild } from '../../formats/space-builds.ts';
 import type { RecordedBuild, SourceHashes, SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import { isEditedSource } from '../../keys/identity/function-source.ts';
+import { isEditedSource, isKeptSource, isSameSource } from '../../keys/identity/function-source.ts';
+import type { BuiltState } from '../../keys/index-states.ts';
 import type { Index, TenantFamily } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey } from '../../keys/keys.ts';
@@ -11,19 +12,26 @@ import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import type { OperationOptions } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { keepsIndex, outdated, sourceOfIndexes } from '../compatibility.ts';
-import { changeRecord, lastStored, recordFor } from '../records.ts';
-import { firstDifference, type Difference, type Extent } from './comparison.ts';
+import { changeRecord, lastStored, readCopy, recordFor, type Change, type Stored } from '../records.ts';
+import { clusterTimeMs, firstDifference, openIndexes, type Difference, type Extent } from './comparison.ts';
 
-export type Use = 'write' | 'lookup';
+/** A write, or a lookup in an index with this state. */
+export type Use = 'write' | BuiltState;
 
 /** A handle that uses a space reads its record this often, beside its calls. */
-const refreshMs = 5_000;
-/** By then, every writer has seen that a build is waiting for silence. */
-const quietMs = 3 * refreshMs;
-/** A handle pauses for this multiple of a comparison's duration. */
+const refreshMs = 10_000;
+/** A build may write for this long after it has read a record in which all other builds are behind. */
+const leaseMs = 30_000;
+/** By then, the leases of the other builds have ended, and their last commits too. */
+const quietMs = 2 * leaseMs;
+/** A handle pauses for a multiple of a comparison's duration. */
 const pauseFactor = 20;
-/** The first call of a recorded build waits for this many rows, if another build has written. */
+const pauseMsMin = 15_000;
+/** A build with partial hashes never stops comparing, because another may have the same. Once it is current, it pauses longer. */
+const partialPauseFactor = 50;
+/** The first call waits for this many rows, and that of an unknown build for as many more as this time allows. */
 const rowsAtStart = 1_000;
+const waitMsMax = 2_000;
 /** Forgetting costs only another comparison. */
 const rememberedMax = 100_000;
 
@@ -38,6 +46,21 @@ interface Scope {
   difference?: Difference | undefined;
 }
 
+const newScope = (family?: TenantFamily): Scope => ({ family, isAdmitted: false, dueAtMs: -Infinity });
+
+/** The pauses leave half of the time to the calls, and let an idle process end. */
+function pacing(router: Router): (count: number) => Promise<boolean> {
+  let startMs = router.nowMs();
+  return async (count) => {
+    if (count >= rowsAtStart)
+      await new Promise<void>((resolve) =>
+        router.later(router.nowMs() - startMs, resolve, router.environment.background),
+      );
+    startMs = router.nowMs();
+    return true;
+  };
+}
+
 /** What one handle knows of one build, under one version in force. */
 class BuildCheck {
   readonly inForce: number;
@@ -45,36 +68,47 @@ class BuildCheck {
   readonly #space: SpaceDefinition;
   readonly #indexes: readonly Index[];
   readonly #source: SourceHashes;
-  readonly #whole: Scope = { family: undefined, isAdmitted: false, dueAtMs: -Infinity };
+  #whole = newScope();
   readonly #tenants = new Map<string, Scope>();
-  #record: SpaceRecord | undefined;
+  readonly #version: number;
+  #record: SpaceRecord;
   #recorded: RecordedBuild | undefined;
+  /** Comparisons leave out the indexes that a migration is building. */
+  #isBuilding: boolean;
   #mustReport = false;
-  #hasWritten = false;
+  #leaseEndMs = -Infinity;
   #reporting: Promise<void> | undefined;
-  #reportedAtMs = -Infinity;
+  #renewAtMs = -Infinity;
   #refreshAtMs = -Infinity;
   #mayReadAll = true;
-  #mayRecord = true;
+  #mayRecord: boolean;
 
-  constructor(router: Router, space: SpaceDefinition, indexes: readonly Index[], inForce: number) {
+  constructor(router: Router, space: SpaceDefinition, indexes: readonly Index[], record: SpaceRecord) {
     this.#router = router;
     this.#space = space;
     this.#indexes = indexes;
     this.#source = sourceOfIndexes(indexes);
-    this.inForce = inForce;
+    this.#version = schemaVersionFor(space).version;
+    // A copy, so that `#learn` does not take it as known.
+    this.#record = { ...record };
+    this.#isBuilding = record.migration !== null;
+    this.#mayRecord = this.#version >= record.version;
+    this.inForce = record.version;
+  }
+
+  isFor({ versioning }: SpaceDefinition, source: SourceHashes): boolean {
+    return versioning === this.#space.versioning || isSameSource(source, this.#source);
   }
 
   /** Whether the call need not wait for `admit`. It also starts the work that is due beside the calls. */
   allows(use: Use, family?: TenantFamily): boolean {
     if (this.#indexes.length === 0) return true;
     this.#learn();
+    if (use !== 'write' && use.version === this.inForce) this.#noteBuilt();
     const scope = this.#scopeOf(use, family);
-    // The entries are in flux during a migration, so the comparison follows it.
-    scope.isAdmitted ||= this.#isCurrent || this.#record?.migration !== null;
+    scope.isAdmitted ||= this.#isCurrent;
     if (!scope.isAdmitted || scope.difference !== undefined) return false;
-    if (use === 'write' && this.#mustReport && !this.#hasWritten) return false;
-    this.#hasWritten ||= use === 'write';
+    if (use === 'write' && !this.#hasLease) return false;
     this.#keepUp(use, family);
     return true;
   }
@@ -83,6 +117,7 @@ class BuildCheck {
     if (this.allows(use, family)) return;
     const scope = this.#scopeOf(use, family);
     await (scope.admitting ??= this.#admit(scope).finally(() => (scope.admitting = undefined)));
+    if (this.#scopeOf(use, family) !== scope) return this.admit(use, family);
     if (use === 'write') await this.reportWrite();
     this.#learn();
     this.#keepUp(use, family);
@@ -94,108 +129,113 @@ class BuildCheck {
     if (this.#indexes.length > 0 && !this.#isCurrent) await this.#admit(this.#whole, calls);
   }
 
+  /** Resolves when the other builds are certain to compare what this one writes next. */
   async reportWrite(): Promise<void> {
     this.#learn();
-    if (this.#mustReport)
-      await (this.#reporting ??= this.#change((record) => afterWriteBy(record, this.#source)).finally(
-        () => (this.#reporting = undefined),
-      ));
-    this.#hasWritten = true;
+    if (this.#indexes.length > 0 && !this.#hasLease) await this.#renewLease();
+  }
+
+  #renewLease(): Promise<void> {
+    const renew = async (): Promise<void> => {
+      await this.#refresh();
+      if (this.#mustReport) await this.#change((record) => afterWriteBy(record, this.#source));
+    };
+    return (this.#reporting ??= renew().finally(() => (this.#reporting = undefined)));
+  }
+
+  get #hasLease(): boolean {
+    return this.#router.nowMs() < this.#leaseEndMs;
   }
 
   get #isCurrent(): boolean {
-    return this.#recorded?.isCurrent === true && (this.#source.isPartial !== true || this.#whole.isAdmitted);
+    return this.#recorded?.isCurrent === true && this.#source.isPartial !== true;
   }
 
-  /** A later version has the hashes of the one in force, or states that it keeps the indexes. */
+  /** Whether its code has agreed with all rows. Another version has the code of the one in force, or states that it keeps the indexes. */
   get #isAccepted(): boolean {
-    const { versioning } = this.#space;
-    if (schemaVersionFor(this.#space).version === this.inForce)
-      return this.#recorded !== undefined && !this.#source.isPartial;
-    return this.#indexes.every(({ name, source }) => !source.isPartial || versioning?.namesIndex(name, this.inForce));
+    const isKnown = ({ source }: RecordedBuild): boolean => isKeptSource(source, this.#source);
+    return this.#version !== this.inForce || this.#record.builds?.some(isKnown) === true;
+  }
+
+  get #isUnknown(): boolean {
+    return this.#recorded === undefined || this.#source.isPartial === true;
   }
 
   #learn(): void {
-    const stored = lastStored(this.#router, this.#space.name);
-    if (stored === undefined || stored.record === this.#record || stored.record.version !== this.inForce) return;
-    this.#record = stored.record;
-    this.#recorded = buildIn(stored.record, this.#source);
-    this.#mustReport = afterWriteBy(stored.record, this.#source) !== undefined;
-    this.#refreshAtMs = stored.askedMs + refreshMs;
+    const { record, askedMs } = lastStored(this.#router, this.#space.name) as Stored;
+    if (record === this.#record || record.version !== this.inForce) return;
+    this.#record = record;
+    this.#recorded = buildIn(record, this.#source);
+    this.#mustReport = afterWriteBy(record, this.#source) !== undefined;
+    if (!this.#mustReport) this.#leaseEndMs = askedMs + leaseMs;
+    this.#refreshAtMs = askedMs + refreshMs;
+    if (record.migration === null) this.#noteBuilt();
+  }
+
+  #noteBuilt(): void {
+    if (!this.#isBuilding) return;
+    this.#isBuilding = false;
+    this.#whole = newScope();
+    this.#tenants.clear();
   }
 
   /** A call within a tenant waits only for that tenant's rows, unless it could take a value that another tenant has. */
   #scopeOf(use: Use, family: TenantFamily | undefined): Scope {
     const whole = this.#whole;
-    if (family === undefined || whole.isAdmitted || whole.difference !== undefined || this.#isCurrent) return whole;
+    if (family === undefined || whole.difference !== undefined || this.#isCurrent) return whole;
+    if (whole.isAdmitted && this.#mayReadAll) return whole;
     const spans = use === 'write' && this.#indexes.some(({ isGlobal, isUnique }) => isGlobal && isUnique);
-    return spans && !this.#isAccepted ? whole : this.#tenantScope(family);
+    const needsWhole = this.#mayReadAll ? this.#isUnknown && this.#version === this.inForce : !this.#isAccepted;
+    return spans && needsWhole ? whole : this.#tenantScope(family);
   }
 
   #tenantScope(family: TenantFamily): Scope {
     const key = encodeKey([family]);
     if (this.#tenants.size === rememberedMax) this.#tenants.clear();
-    if (!this.#tenants.has(key)) this.#tenants.set(key, { family, isAdmitted: false, dueAtMs: -Infinity });
+    if (!this.#tenants.has(key)) this.#tenants.set(key, newScope(family));
     return this.#tenants.get(key) as Scope;
   }
 
   /** Calls drive this work, so an idle handle has no timers. A later call repeats whatever fails. */
   #keepUp(use: Use, family: TenantFamily | undefined): void {
     const nowMs = this.#router.nowMs();
-    if (
-      use === 'write' &&
-      nowMs >= this.#reportedAtMs + refreshMs &&
-      (this.#mustReport || nowMs >= this.#refreshAtMs)
-    ) {
-      this.#reportedAtMs = nowMs;
-      this.#refresh()
-        .then(() => this.reportWrite())
-        .catch(() => {});
-    } else if (use === 'lookup' && nowMs >= this.#refreshAtMs + refreshMs) this.#refresh().catch(() => {});
-    if (this.#isCurrent || this.#record?.migration !== null) return;
+    if (use === 'write' && nowMs >= this.#renewAtMs && nowMs >= this.#leaseEndMs - leaseMs + refreshMs) {
+      this.#renewAtMs = nowMs + refreshMs;
+      this.#renewLease().catch(() => {});
+    } else if (nowMs >= this.#refreshAtMs) this.#refresh().catch(() => {});
+    if (this.#isCurrent) return;
     const scope = this.#mayReadAll ? this.#whole : family && this.#tenantScope(family);
     if (scope === undefined || nowMs < scope.dueAtMs) return;
-    this.#compare(scope, { withEntries: this.#recorded === undefined }).catch(() => {});
+    this.#compare(scope, { afterPage: pacing(this.#router) }).catch(() => {});
   }
 
-  #refresh(): Promise<unknown> {
+  async #refresh(): Promise<void> {
     this.#refreshAtMs = this.#router.nowMs() + refreshMs;
-    return recordFor(this.#router, this.#space);
+    await readCopy(this.#router, this.#space.name);
+    this.#learn();
   }
 
-  /** With `calls`, it compares all rows even for an accepted build. */
+  /** With `calls`, it compares all rows, however long that takes. */
   async #admit(scope: Scope, calls?: OperationOptions): Promise<void> {
     if (scope.isAdmitted && scope.difference === undefined && calls === undefined) return;
-    const isNew = !this.#isAccepted;
-    if (
-      isNew &&
-      this.#recorded === undefined &&
-      this.#record?.builds?.some(({ source }) => isEditedSource(source, this.#source))
-    )
+    const isEdited = ({ source }: RecordedBuild): boolean => isEditedSource(source, this.#source);
+    if (this.#version === this.inForce && this.#recorded === undefined && this.#record.builds?.some(isEdited))
       throw this.#refusal(
         'a constant of its indexes differs from a recorded build',
         'Raise the version, and run db.migrate(space).',
       );
-    const needsAll = isNew || scope.difference !== undefined || calls !== undefined;
+    const needsAll = scope.difference !== undefined || calls !== undefined;
     try {
       if ((await scope.difference?.persists()) !== true)
-        await this.#compare(scope, {
-          withEntries: isNew,
-          calls: calls ?? {},
-          ...(!needsAll && { rowsMax: rowsAtStart }),
-        });
+        await this.#compare(scope, needsAll ? { calls: calls ?? {} } : { afterPage: this.#whileCallWaits() });
     } catch (error) {
       if (!isDenied(error)) throw error;
       // Another user may have recorded the build since.
       await this.#refresh();
-      this.#learn();
-      const advice = this.#source.isPartial
-        ? 'Grant read of the whole space, or let the index functions use only their arguments.'
-        : 'Call db.migrate(space) once in this build, as a user with rights on the whole space.';
       if (!this.#isAccepted)
         throw this.#refusal(
           'this build of its index functions must be compared with rows that the user may not read',
-          advice,
+          'Call db.migrate(space) once in this build, as a user with rights on the whole space.',
         );
     }
     if (scope.difference === undefined) return void (scope.isAdmitted = true);
@@ -207,50 +247,72 @@ class BuildCheck {
     );
   }
 
+  #whileCallWaits(): (count: number) => boolean {
+    const router = this.#router;
+    if (this.#version !== this.inForce || !this.#isUnknown) return (count) => count < rowsAtStart;
+    const endMs = router.nowMs() + Math.min(waitMsMax, router.settings.timeoutMs / 4);
+    return (count) => {
+      if (count < rowsAtStart || router.nowMs() < endMs) return true;
+      router.environment.warn?.(
+        `Space ${inspect(this.#space.name)} is in use while this build of its index functions is still being compared with its rows. ` +
+          'To finish that first, call db.migrate(space) when the program starts.',
+      );
+      return false;
+    };
+  }
+
   #refusal(problem: string, advice: string, more = {}): DtpError {
     return outdated(this.#space, problem, advice, { inForce: this.inForce, ...more });
   }
 
-  async #compare(scope: Scope, extent: Extent): Promise<void> {
-    const [router, source, isComplete] = [this.#router, this.#source, extent.rowsMax === undefined];
-    const [startMs, wallMs, since] = [router.nowMs(), router.environment.clock.wallMs(), this.#recorded?.quietSinceMs];
-    if (isComplete) scope.dueAtMs = Infinity;
+  async #compare(scope: Scope, extent: Pick<Extent, 'afterPage' | 'calls'>): Promise<void> {
+    const [router, space, source, { family }] = [this.#router, this.#space, this.#source, scope];
+    const [startMs, isMigrating] = [router.nowMs(), this.#record.migration !== null];
+    const time = (): Promise<number> => clusterTimeMs(router, this.#indexes[0] as Index);
+    scope.dueAtMs = Infinity;
     try {
-      const difference = await firstDifference(router, this.#space, this.#indexes, { ...extent, family: scope.family });
-      const now = difference && (await recordFor(router, this.#space));
-      // A migration that has begun meanwhile explains a difference.
-      if (now !== undefined && (now.version !== this.inForce || now.migration !== null)) return;
-      if (isComplete || difference !== undefined) scope.difference = difference;
-      if (difference !== undefined)
+      const [indexes, beginMs] = await Promise.all([
+        openIndexes(router, space, this.#indexes, this.#record),
+        family === undefined ? time() : 0,
+      ]);
+      // A migration deletes surplus entries last.
+      const withEntries = this.#isUnknown && !this.#isBuilding;
+      const outcome = await firstDifference(router, space, indexes, { ...extent, family, withEntries });
+      if (outcome === 'unfinished') return void (scope.dueAtMs = -Infinity);
+      if (outcome !== 'equal') {
+        // A migration that has begun meanwhile explains a difference.
+        const now = await recordFor(router, space);
+        if (now.version !== this.inForce || (now.migration !== null && !isMigrating)) return;
+        scope.difference = outcome;
         return await this.#store((record) => buildIn(record, source) && withoutBuild(record, source));
-      if (!isComplete || scope !== this.#whole) return;
+      }
+      scope.difference = undefined;
       scope.isAdmitted = true;
-      await this.#store((record) => {
-        const { isCurrent, quietSinceMs } = buildIn(record, source) ?? {};
+      if (family !== undefined || isMigrating || indexes.length < this.#indexes.length) return;
+      await this.#store(async (record) => {
+        const { isCurrent, quietSinceMs = Infinity } = buildIn(record, source) ?? {};
         if (isCurrent === true) return undefined;
-        if (quietSinceMs === undefined)
-          return withBuild(record, { source, quietSinceMs: router.environment.clock.wallMs() });
-        const wasQuiet = quietSinceMs === since && Math.abs(wallMs - since) >= quietMs;
-        return wasQuiet ? withBuild(record, { source, isCurrent: true }) : undefined;
+        if (beginMs >= quietSinceMs + quietMs) return withBuild(record, { source, isCurrent: true });
+        const nowMs = await time();
+        return nowMs < quietSinceMs ? withBuild(record, { source, quietSinceMs: nowMs }) : undefined;
       });
     } catch (error) {
       // From here on, each tenant stands for itself.
-      if (isDenied(error) && scope === this.#whole) {
-        this.#mayReadAll = false;
-        scope.isAdmitted &&= this.#space.tenant === undefined;
-      }
+      if (isDenied(error) && family === undefined) this.#mayReadAll = false;
       throw error;
     } finally {
-      if (isComplete) scope.dueAtMs = router.nowMs() + Math.max(quietMs, pauseFactor * (router.nowMs() - startMs));
+      const pauseMs = Math.max(pauseMsMin, pauseFactor * (router.nowMs() - startMs));
+      const factor = source.isPartial && this.#recorded?.isCurrent ? partialPauseFactor : 1;
+      if (scope.dueAtMs === Infinity) scope.dueAtMs = router.nowMs() + factor * pauseMs;
     }
   }
 
   /** The result of a comparison only saves other handles their own, so no call fails for want of it. */
-  async #store(change: (record: SpaceRecord) => SpaceRecord | undefined): Promise<void> {
+  async #store(change: Change): Promise<void> {
     if (this.#mayRecord) await this.#change(change).catch((error: unknown) => (this.#mayRecord = !isDenied(error)));
   }
 
-  async #change(change: (record: SpaceRecord) => SpaceRecord | undefined): Promise<void> {
+  async #change(change: Change): Promise<void> {
     await changeRecord(this.#router, this.#space.name, (record) =>
       record.version === this.inForce ? change(record) : undefined,
     );
@@ -260,8 +322,11 @@ class BuildCheck {
 interface Checks {
   readonly byDefinition: WeakMap<SpaceDefinition, BuildCheck>;
   /** A program may define its spaces anew for each call. */
-  readonly bySource: Map<string | SpaceDefinition['versioning'], BuildCheck>;
+  readonly bySource: Map<string, BuildCheck[]>;
 }
+
+/** Beyond this, definitions that may differ only in a cache or in unreadable parts share a check, or each call would compare the rows. */
+const variantsMax = 8;
 
 const checksOfHandles = new WeakMap<Router, Checks>();
 
@@ -270,20 +335,30 @@ export function buildCheckOf(router: Router, space: SpaceDefinition, record: Spa
   let check = checks.byDefinition.get(space);
   if (check?.inForce === record.version) return check;
   const { version } = schemaVersionFor(space);
-  const kept = record.indexes.filter(
-    (old) => version === record.version || (version > record.version && keepsIndex(space, old, record.version)),
-  );
+  const kept = record.indexes.filter((old) => version <= record.version || keepsIndex(space, old, record.version));
   const indexes = space.indexes.filter((index) => !index.isOfTable && kept.some(({ name }) => name === index.name));
   const source = sourceOfIndexes(indexes);
-  // Partial hashes do not show that two definitions are equal.
-  const key = source.isPartial ? space.versioning : JSON.stringify([space.name, version, source]);
-  check = checks.bySource.get(key);
-  if (check?.inForce !== record.version) check = new BuildCheck(router, space, indexes, record.version);
+  const key = JSON.stringify([space.name, version, source.code, source.constants]);
+  const variants = checks.bySource.get(key)?.filter(({ inForce }) => inForce === record.version) ?? [];
+  check = variants.find((each) => each.isFor(space, source)) ?? variants[variantsMax - 1];
+  if (check === undefined) {
+    variants.push((check = new BuildCheck(router, space, indexes, record)));
+    if (variants.length === variantsMax)
+      router.environment.warn?.(
+        `Space ${inspect(space.name)} is defined again and again, with index functions that may differ. ` +
+          'Further definitions are not compared with its rows. Define the space once.',
+      );
+  }
   if (checks.bySource.size === rememberedMax) checks.bySource.clear();
-  checks.bySource.set(key, check);
+  checks.bySource.set(key, variants);
   checks.byDefinition.set(space, check);
   checksOfHandles.set(router, checks);
   return check;
+}
+
+/** For each commit that repairs entries, after the record was read. */
+export function reportWrite(router: Router, space: SpaceDefinition): Promise<void> {
+  return buildCheckOf(router, space, (lastStored(router, space.name) as Stored).record).reportWrite();
 }
 
 /** Whether `requireBuild` would resolve without a request. */

@@ -1,17 +1,23 @@
 /** Looks for a row whose stored entries are not those that a definition gives it. */
 import type { Router } from '../../connection/routing.ts';
+import type { SpaceRecord } from '../../formats/space-record.ts';
 import { tenantMark } from '../../formats/tenant-keys.ts';
-import type { DefinedIndex } from '../../keys/index-states.ts';
+import { mayServe, type DefinedIndex } from '../../keys/index-states.ts';
 import { rowKeyIn, type Index, type TenantFamily } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
-import type { EncodedKey } from '../../keys/keys.ts';
+import { encodeKey, type EncodedKey } from '../../keys/keys.ts';
 import { inSpace, type SpaceDefinition } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import type { OperationOptions } from '../../options.ts';
 import { firstMissedOf } from '../../ranges/index-coverage.ts';
+import { present } from '../../ranges/instant.ts';
 import { asking } from '../../ranges/page-call.ts';
+import { Pager } from '../../ranges/pages.ts';
+import { readAt } from '../../ranges/point-read.ts';
 import { readMany } from '../../ranges/read-many.ts';
 import { entriesOfIndexes, rowsOfSpace, scan, type Scanned, type ScannedPage } from '../../ranges/scan.ts';
+import { wallMsOf } from '../../wire/instants.ts';
+import { keyBehind, keyRange } from '../../wire/placement/key-range.ts';
 import { hasExpiry } from '../../wire/values/expiry.ts';
 
 export interface Difference {
@@ -23,13 +29,14 @@ export interface Difference {
 
 export interface Extent {
   readonly family?: TenantFamily | undefined;
-  /** It stops after the page with this many rows. */
-  readonly rowsMax?: number;
+  /** Gets the number of rows and entries so far. The comparison ends if it gives false. */
+  readonly afterPage?: (count: number) => boolean | Promise<boolean>;
   /** Also looks for entries that the definition would not write, and that other builds would miss after its writes. */
   readonly withEntries: boolean;
   readonly calls?: OperationOptions;
 }
 
+type Outcome = Difference | 'equal' | 'unfinished';
 type Finder = typeof firstMissedOf;
 
 async function firstSurplusOf(
@@ -59,26 +66,57 @@ export async function firstDifference(
   router: Router,
   space: SpaceDefinition,
   indexes: readonly Index[],
-  { family, rowsMax = Infinity, withEntries, calls = {} }: Extent,
-): Promise<Difference | undefined> {
-  const search = async (keys: Scanned[], some: readonly Index[], find: Finder, limit: number, start?: EncodedKey) => {
-    let [after, count] = [start, 0];
+  { family, afterPage = () => true, withEntries, calls = {} }: Extent,
+): Promise<Outcome> {
+  let count = 0;
+  const search = async (
+    keys: Scanned[],
+    some: readonly Index[],
+    find: Finder,
+    goesOn = afterPage,
+    start?: EncodedKey,
+  ): Promise<Outcome> => {
+    let after = start;
     for await (const page of scan(router, keys, calls, { after })) {
       for (const index of some) {
         const row = await find(router, { space, index, family }, page, calls);
         if (row === undefined) continue;
-        const persists = async (): Promise<boolean> => (await search(keys, [index], find, 1, after)) !== undefined;
+        const persists = async (): Promise<boolean> =>
+          typeof (await search(keys, [index], find, () => false, after)) === 'object';
         return { index, row, persists };
       }
-      if ((count += page.rows.length) >= limit) break;
+      if (!(await goesOn((count += page.rows.length)))) return 'unfinished';
       after = page.rows.at(-1)?.key;
     }
-    return undefined;
+    return 'equal';
   };
-  let difference = await search(rowsOfSpace(space, family), indexes, firstMissedOf, rowsMax);
+  let outcome = indexes.length === 0 ? 'equal' : await search(rowsOfSpace(space, family), indexes, firstMissedOf);
   for (const index of withEntries ? indexes : []) {
     const local = family && [[family, tenantMark, space.tenant?.space as string, index.name]];
-    difference ??= await search(local ?? entriesOfIndexes(space, [index.name]), [index], firstSurplusOf, rowsMax);
+    if (outcome === 'equal')
+      outcome = await search(local ?? entriesOfIndexes(space, [index.name]), [index], firstSurplusOf);
   }
-  return difference;
+  return outcome;
+}
+
+/** Leaves out the indexes that a migration is rebuilding, or has changed for a later version. Their lookups reject anyway. */
+export async function openIndexes(
+  router: Router,
+  space: SpaceDefinition,
+  indexes: readonly Index[],
+  record: SpaceRecord,
+): Promise<Index[]> {
+  const stateOf = async ({ name, stateKey }: Index): Promise<unknown> =>
+    space.tenant === undefined
+      ? decodeOf(stateKey, (await readAt(router, encodeKey(stateKey), present, {})).value)
+      : record.states?.find((each) => each.name === name)?.state;
+  const states = await Promise.all(indexes.map(stateOf));
+  return indexes.filter((index, i) => mayServe(states[i], { space, index }));
+}
+
+/** The clocks of two clients may differ by any amount. */
+export async function clusterTimeMs(router: Router, { stateKey }: Index): Promise<number> {
+  const key = encodeKey(stateKey);
+  const range = keyRange(key, keyBehind(key), router.view.partitions);
+  return wallMsOf((await new Pager(router, asking(router, {}), { range, moment: present, flags: 0 }).next(1)).at);
 }

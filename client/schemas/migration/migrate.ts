@@ -55,7 +55,12 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
   const migration = new Migration(db, target, { calls, dropFields, onProgress });
   const { counts } = migration;
   return reportingProgress(
-    () => migration.run(),
+    async () => {
+      const migrated = await migration.run();
+      // Another build may have done some of the work.
+      await buildCheckOf(routerOf(db), defined, await readRecord(routerOf(db), defined.name, calls)).confirm(calls);
+      return migrated;
+    },
     () => ({
       hasChanged: migration.hasChanged,
       summary: `The migration of space ${inspect(defined.name)} stopped after ${counts.rows} rows`,

@@ -41,7 +41,7 @@ import { routerOf } from '../../router-of.ts';
 import type { Transaction, VersionedValue } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { RangeFlag } from '../../wire/messages/range-messages.ts';
-import { buildCheckOf } from '../builds/build-check.ts';
+import { reportWrite } from '../builds/build-check.ts';
 import { finished, inForce, requireCompatible } from '../compatibility.ts';
 import { droppedFieldError, refusalOf, RowCheck } from './check-rows.ts';
 import { progressKeyOf, type Progress } from './progress.ts';
@@ -138,8 +138,6 @@ export class Migration {
     const progress = await this.#readProgress();
     const record = await readRecord(this.#router, this.#space.name, this.#options.calls);
     requireCompatible(this.#space, record);
-    // Another build may have begun the migration.
-    if (record.version === this.#version) await buildCheckOf(this.#router, this.#space, record).reportWrite();
     if (record.version < this.#version) await this.#putIntoForce(record, progress);
     else if (progress?.phase === 'done') await this.#end();
     else if (progress === undefined && (await isMigrated(this.#db, this.#space, record, this.#options.calls)))
@@ -403,6 +401,8 @@ export class Migration {
   async #commit<R>(claimed: number, step: (tx: Transaction) => Promise<R>): Promise<R> {
     const { name } = this.#space;
     const { calls } = this.#options;
+    // Another build may have begun the migration.
+    if (claimed === this.#version) await reportWrite(this.#router, this.#space);
     try {
       const result = await this.#db.transaction(async (tx) => {
         tx.claim(name, claimed);

@@ -1,10 +1,11 @@
 /** Several builds of the index functions under one version. */
 import { Session } from 'node:inspector';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { z } from 'zod';
 import { space, tenant } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { changeRecord, readRecord } from '../../../client/schemas/records.ts';
-import { outdated, run } from './programs.ts';
+import { outdated, run, warningsOf } from './programs.ts';
 
 const notBuilt = { code: 'index-not-built' };
 const plain = (mail) => mail.trim();
@@ -41,7 +42,7 @@ describe.each([
     run(async ({ db, cluster, sleep }) => {
       const [old, next, other] = [define(plain), define(reworded), await cluster.connect()];
       const states = [];
-      for (let i = 0; i < 12; i++, await sleep(6_000)) {
+      for (let i = 0; i < 12; i++, await sleep(16_000)) {
         if (i < 5) await set(db, old, `old${i}`);
         await set(other, next, `new${i}`);
         expect([await count(other, next, 'old0'), await count(db, old, `new${i}`)]).toEqual([1, 1]);
@@ -60,11 +61,13 @@ describe.each([
   it('finds a row on which two accepted builds differ, at a start and while running', () =>
     run(async ({ db, cluster, sleep }) => {
       const [old, next, other] = [define(plain), define(withoutTag), await cluster.connect()];
-      await set(db, old, 'ann');
-      for (let i = 0; i < 2; i++, await sleep(16_000)) await other.migrate(next);
+      const first = await cluster.connect();
+      await set(first, old, 'ann');
+      for (let i = 0; i < 2; i++, await sleep(61_000)) await other.migrate(next);
       expect(await currentOf(db, name)).toEqual([true, true]);
-      await set(db, old, 'bob+shop');
-      await sleep(100);
+      // The first write after a pause is the last of its process.
+      await set(first, old, 'bob+shop');
+      await first.close();
       await expect(count(await cluster.connect(), next, 'bob')).rejects.toMatchObject(notBuilt);
       for (let i = 0; i < 2; i++, await sleep(100)) await count(other, next, 'ann').catch(() => {});
       await expect(set(other, next, 'bob')).rejects.toMatchObject(outdated());
@@ -72,6 +75,32 @@ describe.each([
       await other.reindex(next);
       expect(await count(other, next, 'bob')).toBe(1);
       await expect(count(await cluster.connect(), old, 'bob+shop')).rejects.toMatchObject(notBuilt);
+    }));
+
+  it.each([
+    ['keeps', plain],
+    ['rebuilds', (mail) => mail.toUpperCase()],
+  ])('compares a build that starts during a migration that %s the index', (what, before) =>
+    run(async ({ db, cluster }) => {
+      await set(db, define(before), 'bob+shop');
+      const onProgress = ({ phase }) => expect(phase).not.toBe('rewriting');
+      await expect(db.migrate(define(plain, 2), { onProgress })).rejects.toThrow();
+      const [other, changed] = [await cluster.connect(), define(withoutTag, 2)];
+      await set(db, define(reworded, 2), 'ann');
+      if (what === 'keeps') await expect(set(other, changed, 'cy')).rejects.toMatchObject(outdated());
+      else await set(other, changed, 'cy');
+      await db.migrate(define(plain, 2));
+      await expect(count(other, changed, 'bob')).rejects.toMatchObject(notBuilt);
+    }),
+  );
+
+  it('runs a higher version whose cache has other contents', () =>
+    run(async ({ db }) => {
+      const cache = {};
+      const cached = (mail) => (cache[mail] ??= mail.trim());
+      const [v1, v2] = [define(cached), define(cached, 2)];
+      for (const [i, user] of [v1, v2, v1].entries()) await set(db, user, `ann${i}`);
+      expect([await count(db, v1, 'ann1'), await count(db, v2, 'ann2')]).toEqual([1, 1]);
     }));
 
   it('compares the rows at each start in a runtime without an inspector', () => {
@@ -87,6 +116,38 @@ describe.each([
     });
   });
 });
+
+it('compares the rest of a large space in the background, so that no call times out', () =>
+  run(async ({ db, cluster, sleep }) => {
+    const [old, changed] = [plain, withoutTag].map((each) => space('user', optionsOf(each)));
+    await db.setMany(Array.from({ length: 1_001 }, (_, i) => [old(i), { mail: i < 1_000 ? `u${i}` : 'bob+shop' }]));
+    const other = await cluster.connect();
+    const warnings = warningsOf(other);
+    // Each row takes 3 ms.
+    const [router, split] = [routerOf(other), vi.spyOn(String.prototype, 'split')];
+    onTestFinished(() => split.mockRestore());
+    const nowMs = router.nowMs.bind(router);
+    router.nowMs = () => nowMs() + 3 * Math.min(1_000, split.mock.calls.length);
+    expect(await other.count(changed.by.mail.equals('u1'))).toBe(1);
+    expect(warnings).toEqual([expect.stringContaining('still being compared')]);
+    await sleep(1_000);
+    await expect(other.count(changed.by.mail.equals('u1'))).rejects.toMatchObject(notBuilt);
+  }));
+
+it('finds a later row that the schema of the version in force indexes otherwise than an older one', () =>
+  run(async ({ db, sleep }) => {
+    const [v1, v2] = [z.string().toLowerCase(), z.string()].map((mail, i) =>
+      space('user', z.object({ mail }), optionsOf(plain, i + 1)),
+    );
+    await db.set(v1(1), { mail: 'ann' });
+    await db.migrate(v2);
+    expect(await db.count(v1.by.mail.equals('ann'))).toBe(1);
+    await db.set(v2(2), { mail: 'Bob' });
+    await sleep(16_000);
+    await db.count(v1.by.mail.equals('ann')).catch(() => {});
+    await sleep(100);
+    await expect(db.count(v1.by.mail.equals('bob'))).rejects.toMatchObject(notBuilt);
+  }));
 
 it.each([[[]], [['mail']]])('a tenant’s role reports its writes, and cannot record a build (global: %j)', (global) => {
   const rights = [tenant('org')('acme')];

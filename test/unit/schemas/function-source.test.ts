@@ -44,6 +44,7 @@ it.each([
 it.each([
   'const cache = new Map([[K, K]]); return (u) => cache.get(u.a) ?? cache.set(u.a, u.a).get(u.a)',
   'const cache = { K: K }, via = (c, a) => (c[a] ??= a); return (u) => via(cache, u.a)',
+  'const words = new Intl.Segmenter([0, "en-US", "en-GB"][K]); return (u) => words.segment(u.a)',
   'let calls = K; return (u) => (calls++, u.a)',
 ])('takes another K for another build of %s', (program) => {
   const [a, b] = [of(program, 1), of(program, 2)];

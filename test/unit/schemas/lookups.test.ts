@@ -98,9 +98,7 @@ it('renames a field in two deployments without a failed call', () =>
     ];
     const programs = schemas.map((schema, i) => {
       const field = i < 2 ? 'assignee' : 'owner';
-      const migrations = Object.fromEntries(
-        [2, 3, 4].slice(0, i).map((version) => [version, { keepsIndexes: ['person'] }]),
-      );
+      const migrations = i < 2 ? {} : { 3: { keepsIndexes: ['person'] } };
       return {
         field,
         ticket: space('ticket', schema, { version: i + 1, migrations, by: { person: (t) => t[field] } }),
