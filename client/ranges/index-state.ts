@@ -80,7 +80,7 @@ export function knownTrust(router: Router, defined: DefinedIndex, moment: Moment
   if (trust === undefined || !isCoverageKnown(router, defined, trust.state, moment)) return undefined;
   if (!hasBuilds(defined, trust.state)) return trust;
   return knowsRecordOf(router, defined, trust.state) &&
-    isBuildAdmitted(router, defined.space, trust.state, defined.family)
+    isBuildAdmitted(router, defined.space, { index: defined.index, state: trust.state }, defined.family)
     ? trust
     : undefined;
 }
@@ -101,7 +101,7 @@ export async function requireAgreement(
   await requireCoverage(router, defined, state, moment);
   if (!hasBuilds(defined, state)) return;
   if (!knowsRecordOf(router, defined, state)) await recordFor(router, defined.space);
-  await requireBuild(router, defined.space, state, defined.family);
+  await requireBuild(router, defined.space, { index: defined.index, state }, defined.family);
 }
 
 /**

@@ -16,7 +16,7 @@ import { changeRecord, lastStored, readCopy, recordFor, type Change, type Stored
 import { clusterTimeMs, firstDifference, openIndexes, type Difference, type Extent } from './comparison.ts';
 
 /** A write, or a lookup in an index with this state. */
-export type Use = 'write' | BuiltState;
+export type Use = 'write' | { readonly index: Index; readonly state: BuiltState };
 
 /** A handle that uses a space reads its record this often, beside its calls. */
 const refreshMs = 10_000;
@@ -70,6 +70,7 @@ class BuildCheck {
   readonly #source: SourceHashes;
   #whole = newScope();
   readonly #tenants = new Map<string, Scope>();
+  readonly #singles = new Map<string, BuildCheck>();
   readonly #version: number;
   #record: SpaceRecord;
   #recorded: RecordedBuild | undefined;
@@ -104,10 +105,11 @@ class BuildCheck {
   allows(use: Use, family?: TenantFamily): boolean {
     if (this.#indexes.length === 0) return true;
     this.#learn();
-    if (use !== 'write' && use.version === this.inForce) this.#noteBuilt();
+    if (use !== 'write' && use.state.version === this.inForce) this.#noteBuilt();
     const scope = this.#scopeOf(use, family);
     scope.isAdmitted ||= this.#isCurrent;
-    if (!scope.isAdmitted || scope.difference !== undefined) return false;
+    if (scope.difference !== undefined) return this.#singleFor(use, scope)?.allows(use, family) === true;
+    if (!scope.isAdmitted) return false;
     if (use === 'write' && !this.#hasLease) return false;
     this.#keepUp(use, family);
     return true;
@@ -117,6 +119,9 @@ class BuildCheck {
     if (this.allows(use, family)) return;
     const scope = this.#scopeOf(use, family);
     await (scope.admitting ??= this.#admit(scope).finally(() => (scope.admitting = undefined)));
+    const single = this.#singleFor(use, scope);
+    if (single !== undefined) return single.admit(use, family);
+    this.#requireNoDifference(scope);
     if (this.#scopeOf(use, family) !== scope) return this.admit(use, family);
     if (use === 'write') await this.reportWrite();
     this.#learn();
@@ -126,7 +131,9 @@ class BuildCheck {
   /** Compares all rows, unless the record says that they agree. */
   async confirm(calls: OperationOptions): Promise<void> {
     this.#learn();
-    if (this.#indexes.length > 0 && !this.#isCurrent) await this.#admit(this.#whole, calls);
+    if (this.#indexes.length === 0 || this.#isCurrent) return;
+    await this.#admit(this.#whole, calls);
+    this.#requireNoDifference(this.#whole);
   }
 
   /** Resolves when the other builds are certain to compare what this one writes next. */
@@ -189,6 +196,16 @@ class BuildCheck {
     return spans && needsWhole ? whole : this.#tenantScope(family);
   }
 
+  /** A difference in one index says nothing about a lookup in another, so that is compared by itself. */
+  #singleFor(use: Use, { difference }: Scope): BuildCheck | undefined {
+    if (use === 'write' || difference === undefined || difference.index.name === use.index.name) return undefined;
+    const single =
+      this.#singles.get(use.index.name) ?? new BuildCheck(this.#router, this.#space, [use.index], this.#record);
+    single.#mayRecord = false;
+    this.#singles.set(use.index.name, single);
+    return single;
+  }
+
   #tenantScope(family: TenantFamily): Scope {
     const key = encodeKey([family]);
     if (this.#tenants.size === rememberedMax) this.#tenants.clear();
@@ -238,7 +255,11 @@ class BuildCheck {
           'Call db.migrate(space) once in this build, as a user with rights on the whole space.',
         );
     }
-    if (scope.difference === undefined) return void (scope.isAdmitted = true);
+    scope.isAdmitted ||= scope.difference === undefined;
+  }
+
+  #requireNoDifference(scope: Scope): void {
+    if (scope.difference === undefined) return;
     const [index, key] = [scope.difference.index.name, decodeParts(scope.difference.row)];
     throw this.#refusal(
       `another function has written the index ${inspect(index)} for the row ${inspect(key)}`,

@@ -87,8 +87,8 @@ describe.each([
       await expect(db.migrate(define(plain, 2), { onProgress })).rejects.toThrow();
       const [other, changed] = [await cluster.connect(), define(withoutTag, 2)];
       await set(db, define(reworded, 2), 'ann');
-      if (what === 'keeps') await expect(set(other, changed, 'cy')).rejects.toMatchObject(outdated());
-      else await set(other, changed, 'cy');
+      const { code } = await set(other, changed, 'cy').catch((error) => error);
+      expect(code).toBe(what === 'keeps' ? 'space-outdated' : undefined);
       await db.migrate(define(plain, 2));
       await expect(count(other, changed, 'bob')).rejects.toMatchObject(notBuilt);
     }),
@@ -132,6 +132,17 @@ it('compares the rest of a large space in the background, so that no call times 
     expect(warnings).toEqual([expect.stringContaining('still being compared')]);
     await sleep(1_000);
     await expect(other.count(changed.by.mail.equals('u1'))).rejects.toMatchObject(notBuilt);
+  }));
+
+it('refuses lookups only in the indexes that differ', () =>
+  run(async ({ db }) => {
+    const [old, changed] = [plain, withoutTag].map((tidy) =>
+      space('user', { version: 1, by: { a: (u) => tidy(u.mail), b: (u) => u.mail, c: (u) => tidy(u.mail) } }),
+    );
+    await db.set(old(1), { mail: 'bob+shop' });
+    expect(await db.count(changed.by.b.equals('bob+shop'))).toBe(1);
+    for (const name of ['a', 'c'])
+      await expect(db.count(changed.by[name].equals('bob'))).rejects.toMatchObject(notBuilt);
   }));
 
 it('finds a later row that the schema of the version in force indexes otherwise than an older one', () =>
