@@ -135,13 +135,26 @@ describe('a gate', () => {
   });
 });
 
+it('only the wait after a background write proves a latency', () => {
+  const targetMsAfter = (isDisturbed) => {
+    const window = new DelayWindow(100);
+    window.steadyMs = 300;
+    window.isShared = true;
+    window.enter(500, 0);
+    if (isDisturbed) window.disturb(990);
+    window.advance(1_000, 0, true);
+    return window.targetMs;
+  };
+  expect([targetMsAfter(false), targetMsAfter(true)]).toEqual([1_300, 140]);
+});
+
 it('a flush that a background write has lengthened does not count as latency', () => {
-  const disk = { flushMs: 0, isBusy: false };
+  const disk = { flushMs: 0, isBusy: false, isShared: false };
   const zeros = ['nowMs', 'wallMs', 'distanceMs', 'roundTripMs'].map((name) => [name, () => 0]);
   const admission = new Admission({
     ...Object.fromEntries(zeros),
     flushMs: () => disk.flushMs,
-    isAnotherOverloaded: () => false,
+    isAnotherOverloaded: () => disk.isShared,
     isWritingInBackground: () => disk.isBusy,
   });
   const steadyMsAt = (flushMs, isBusy) => {
@@ -153,4 +166,6 @@ it('a flush that a background write has lengthened does not count as latency', (
   expect(steadyMsAt(300, true)).toBe(5);
   expect(steadyMsAt(300, false)).toBe(300);
   expect(steadyMsAt(20, true)).toBe(20);
+  disk.isShared = true;
+  expect(steadyMsAt(20, false)).toBe(0);
 });
