@@ -198,7 +198,9 @@ export class DelayWindow {
   /** Nothing completes for a while after the latency has risen. So the rate decays only afterwards, by the new target. */
   #countServed(cost: number): void {
     const { targetMs } = this;
-    if (this.#probeUntilMs === null) this.#servedPerMs *= Math.exp((this.#servedAtMs - this.#nowMs) / targetMs);
+    // A client's clock steps back when it learns of its own pause.
+    const elapsedMs = Math.max(0, this.#nowMs - this.#servedAtMs);
+    if (this.#probeUntilMs === null) this.#servedPerMs *= Math.exp(-elapsedMs / targetMs);
     this.#servedPerMs += cost / targetMs;
     this.#servedAtMs = this.#nowMs;
   }

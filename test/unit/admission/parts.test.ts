@@ -57,6 +57,18 @@ describe('a delay window', () => {
     expect(window.admits(4_000, 10_000)).toBe(opens);
   });
 
+  it.each([5_000, 600_000])('keeps its limit if a pause of %i ms is taken off its clock afterwards', (pauseMs) => {
+    const limitAfter = (ms) => {
+      const window = new DelayWindow(100);
+      window.advance(ms, 0, false);
+      window.leave(window.enter(300), 1);
+      window.advance(0, 0, false);
+      for (let i = 0; i < 100; i++) window.enter(4_000);
+      return [window.limit, window.admits(300, 10_000)];
+    };
+    expect(limitAfter(pauseMs)).toEqual(limitAfter(0));
+  });
+
   it('admits one oversize request, and small ones beside it', () => {
     const window = new DelayWindow(100);
     window.enter(4e6);
