@@ -18,7 +18,7 @@ const textOf = (value: unknown): string => `${typeof value} ${String(value)}`;
 const isNative = (fn: unknown): boolean => typeof fn === 'function' && /\[native code\]\s*\}$/.test(sourceOf(fn));
 const isObject = (value: unknown): value is Variables => Object(value) === value;
 
-/** A program may define its spaces anew for each call. */
+/** A program may call `space()` again for each request. */
 const syntaxes = new Map<string, Syntax>();
 const syntaxesMax = 2_000;
 

@@ -54,7 +54,7 @@ export async function tryChecks(client: pg.PoolClient, checks: readonly string[]
   );
 }
 
-/** It lives for as long as any nested transaction is open. */
+/** One instance serves all nested transactions that overlap. */
 export class DeferredTriggers {
   readonly #client: pg.PoolClient;
   readonly #guard: Guard;

@@ -342,7 +342,7 @@ class BuildCheck {
 
 interface Checks {
   readonly byDefinition: WeakMap<SpaceDefinition, BuildCheck>;
-  /** A program may define its spaces anew for each call. */
+  /** A program may call `space()` again for each request. */
   readonly bySource: Map<string, BuildCheck[]>;
 }
 

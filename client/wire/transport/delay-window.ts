@@ -258,7 +258,7 @@ export class DelayWindow {
     this.#leastMs = Number.POSITIVE_INFINITY;
   }
 
-  /** Other work is delaying the requests in flight, so their wait until now proves no latency. */
+  /** Other work is delaying the requests in flight, so their wait before `nowMs` proves no latency. */
   disturb(nowMs: number): void {
     this.#disturbedAtMs = nowMs;
   }
