@@ -1,5 +1,6 @@
 /** `db.access`: management of users and roles. */
 import { wrongSecret } from '../connection/credentials.ts';
+import { spaceNameOfId } from '../formats/space-record.ts';
 import { invalid, refuseUnknown, type OperationOptions } from '../options.ts';
 import { encodePrefix, type Prefix } from '../keys/prefix.ts';
 import { pause } from '../connection/retry.ts';
@@ -24,6 +25,8 @@ export interface Role {
   readonly operate: boolean;
   /** Grants all rights. */
   readonly admin: boolean;
+  /** The names in the prefixes that are those of tenants, such as `['org']`. A prefix such as `org('acme')` adds its name. */
+  readonly tenants?: readonly string[];
 }
 
 export type RoleRights = { readonly [Right in Exclude<keyof Role, 'name'>]?: Role[Right] | undefined };
@@ -91,12 +94,17 @@ export class Access {
       write: write.map((prefix) => prefixOfRole(prefix, tenants)),
       operate,
       admin,
+      ...(tenants && { tenants: tenants.map(spaceNameOfId) }),
     }));
   }
 
   /** Creates the role, or replaces its rights. */
   async setRole(name: string, rights: RoleRights, options?: OperationOptions): Promise<AccessChange> {
-    refuseUnknown(rights, { read: true, write: true, operate: true, admin: true }, 'the rights of a role');
+    refuseUnknown(
+      rights,
+      { read: true, write: true, operate: true, admin: true, tenants: true },
+      'the rights of a role',
+    );
     const prefixes = (right: 'read' | 'write'): string[] => {
       const given: unknown = rights[right] ?? [];
       // ['shop', 'eu'] would be read as two prefixes and grant far more than intended.

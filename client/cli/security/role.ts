@@ -55,10 +55,9 @@ function parsePrefix(word: string): Prefix {
 const formatPrefixes = (prefixes: readonly Prefix[]): string =>
   prefixes.map((prefix) => machineReadable(prefix)).join(' ');
 
-function rowOf({ name, read, write, operate, admin }: Role): string[] {
-  return admin
-    ? [name, '[]', '[]', 'admin']
-    : [name, formatPrefixes(read), formatPrefixes(write), operate ? 'operate' : ''];
+function rowOf({ name, read, write, operate, admin, tenants }: Role): string[] {
+  const more = [...(operate ? ['operate'] : []), ...(tenants ? [`tenants ${machineReadable(tenants)}`] : [])];
+  return admin ? [name, '[]', '[]', 'admin'] : [name, formatPrefixes(read), formatPrefixes(write), more.join(', ')];
 }
 
 export function registerRole(program: Command, terminal: Terminal): void {

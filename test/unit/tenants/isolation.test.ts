@@ -240,12 +240,18 @@ it('a tenant’s role is exact where the rows are plain keys, also as a copy, an
   simulate({ ...options, nodes: 1 }, async ({ db, cluster }) => {
     const [mine, longer] = [[...own(1)], [...user.in('acme', 'eu')(1)]];
     await db.setMany([mine, longer].map((key) => [key, 1]));
-    const { read, write } = (await db.access.roles()).find(({ name }) => name === 'acme');
-    await db.access.setRole('copy', { read, write });
+    const { name, ...rights } = (await db.access.roles()).find((role) => role.name === 'acme');
+    await db.access.setRole('copy', { read: rights.read, write: rights.write });
+    const parsed = JSON.parse(JSON.stringify(rights));
+    await db.access.setRole('json', parsed);
+    for (const wrong of [{ tenants: 'org' }, { tenants: [['org', 'acme']] }, { operate: true }])
+      await expect(db.access.setRole('json', { ...parsed, ...wrong })).rejects.toMatchObject({
+        code: 'invalid-argument',
+      });
     await db.access.setRole('family', { read: [[['org', 'acme']]] });
     await db.access.import(await db.access.export());
     const logIn = async (role) => cluster.connect({ token: (await db.access.addUser(role, { roles: [role] })).token });
-    for (const handle of [await logIn('acme'), await logIn('copy')]) {
+    for (const handle of [await logIn(name), await logIn('copy'), await logIn('json')]) {
       expect(await handle.get(mine)).toBe(1);
       await expect(handle.get(longer)).rejects.toMatchObject({ code: 'not-allowed' });
       await expect(handle.set(longer, 2)).rejects.toMatchObject({ code: 'not-allowed' });
