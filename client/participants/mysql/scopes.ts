@@ -14,7 +14,7 @@ import {
   withLocks,
 } from './reads.ts';
 import type { SavepointHost, Scope, Statement } from '../nesting/host.ts';
-import type { WriteOrder } from '../nesting/overtaking-writes.ts';
+import type { Overlap, WriteOrder } from '../nesting/overtaking-writes.ts';
 import type { OpenWrites, Query } from '../nesting/spare-reads.ts';
 import { isWriting, traitsOf } from '../nesting/statement-traits.ts';
 import { conflictCondition, insertIn, type KeyColumn } from '../nesting/upserts.ts';
@@ -154,12 +154,7 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
   }
 
   /** A write waits for every uncommitted row that it meets. Only below repeatable read can a scan or subquery pass one. */
-  async orderOf(
-    write: Query,
-    effects: readonly Effect[],
-    open: OpenWrites | undefined,
-    limitMs: number,
-  ): Promise<WriteOrder> {
+  async orderOf({ write, effects, open, limitMs }: Overlap): Promise<WriteOrder> {
     const select = await this.#selectRowsOf(write, effects);
     // Each row that the branch has written or locked would make another connection wait.
     const probe =

@@ -11,9 +11,16 @@ import { conflicts, isWriting, takesLock, withoutAssumedTables, type Traits } fr
 /** `disjoint`: it uses other rows. `after`: on a pool it might wait, so it counts as following the commit. */
 export type WriteOrder = 'disjoint' | 'after' | 'unknown';
 
+export interface Overlap {
+  readonly write: Query;
+  readonly effects: readonly Effect[];
+  /** The writes and locking reads of the open transaction, unless some of its rows cannot be found. */
+  readonly open: OpenWrites | undefined;
+  readonly limitMs: number;
+}
+
 export interface WriteHost extends SpareHost {
-  /** `open` has the writes and locking reads of the open transaction, unless some of its rows cannot be found. */
-  orderOf(write: Query, effects: readonly Effect[], open: OpenWrites | undefined, limitMs: number): Promise<WriteOrder>;
+  orderOf(overlap: Overlap): Promise<WriteOrder>;
   /** Notes which rows the write creates. Others may use them after the transactions `within` have ended, and never without that list. */
   sendOvertaking?<T>(send: () => Promise<T>, within: Query['within']): Promise<T>;
   /** What a later check needs to give the statement the meaning that it has at this moment. */
@@ -58,7 +65,8 @@ export class OvertakingWrites {
     // No plan shows the rows that a cascade has removed. A write would wait for them, but a query must see them.
     const unplanned = effects.filter((each) => isCodeWithRows(each) || (each.isCascade && !isWriting(write.traits)));
     const isComplete = queries.length < writesMax && !overlap(unplanned, wanted);
-    return this.#host.orderOf(write, wanted, isComplete ? { queries, effects } : undefined, checkLimitMs(this.#guard));
+    const known = isComplete ? { queries, effects } : undefined;
+    return this.#host.orderOf({ write, effects: wanted, open: known, limitMs: checkLimitMs(this.#guard) });
   }
 
   /** Whether a query, with or without locks, uses no row that the open transactions have written or locked. */
@@ -87,6 +95,6 @@ export class OvertakingWrites {
     if (overlap(inCode, planned)) return false;
     const [hidden, limitMs] = [{ queries: writes, effects, areOvertaking: true }, checkLimitMs(this.#guard)];
     if (host.isUntouched !== undefined) return host.isUntouched(statement, planned, hidden, limitMs);
-    return (await host.orderOf(statement, wanted, hidden, limitMs)) === 'disjoint';
+    return (await host.orderOf({ write: statement, effects: wanted, open: hidden, limitMs })) === 'disjoint';
   }
 }

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type pg from 'pg';
 import type { RowState } from '../nesting/fresh-reads.ts';
 import { hasView, type Effect } from '../nesting/indirect-use.ts';
-import type { WriteOrder } from '../nesting/overtaking-writes.ts';
+import type { Overlap, WriteOrder } from '../nesting/overtaking-writes.ts';
 import type { ComputedSettings } from './computed-settings.ts';
 import { conflictsOf, keepsRows, planOf, scansIn, sourceOf, textRows, type Scan } from './scans.ts';
 import { takesSnapshot } from './statements.ts';
@@ -228,12 +228,7 @@ export class PostgresVersions {
     return isFiltered;
   }
 
-  async orderOf(
-    write: Query,
-    effects: readonly Effect[],
-    open: OpenWrites | undefined,
-    limitMs: number,
-  ): Promise<WriteOrder> {
+  async orderOf({ write, effects, open, limitMs }: Overlap): Promise<WriteOrder> {
     const planned = effects.filter(({ isInCode }) => isInCode !== true);
     const { words } = effects[0] as Effect;
     const isUntouched = async (countsSkipped: boolean): Promise<boolean> =>
