@@ -166,13 +166,19 @@ describe.each(['job', 'step'])('what a %s starts outside done', (kind) => {
   it('keeps its keys if that start has not committed', () =>
     expectSame([[torn({ commits: false })], [later], [elsewhere, later], [a]], [[a, later], [a]], 2));
 
-  it.each(['stopped', 'closed'])('is never left unrecorded by a handler whose worker is %s', (end) =>
+  it.each(['stopped', 'closed', 'closing'])('is recorded, or warned of, if the handler’s worker is %s', (end) =>
     inCluster(async ({ db, cluster, sleep }) => {
       const own = await cluster.connect();
+      const warnings = warningsOf(own);
       let outcome;
       const handle = async () => {
         await sleep(2_000);
-        outcome = await a(db).catch(({ code }) => code);
+        outcome = await db
+          .transaction((tx) => {
+            if (end === 'closing') tx.attempt().beforeCommit('prepare', () => own.close());
+            return tx.startWorkflow('w', null, { id: 'a' });
+          })
+          .catch(({ code }) => code);
       };
       await db.transaction((tx) => (kind === 'job' ? tx.enqueue(jobs, null) : tx.startWorkflow('poller', null)));
       const poller = workflow('poller', (wf) => wf.step('poll', handle));
@@ -180,7 +186,8 @@ describe.each(['job', 'step'])('what a %s starts outside done', (kind) => {
       await sleep(500).then(() => worker.stop({ graceMs: 0 }));
       if (end === 'closed') await own.close();
       await sleep(2_500);
-      expect([outcome, (await receiptsIn(db)).length]).toEqual(end === 'closed' ? ['closed', 0] : ['a', 1]);
+      expect([outcome, (await receiptsIn(db)).length]).toEqual(['a', end === 'stopped' ? 1 : 0]);
+      expect(warnings.join().includes('is not recorded')).toBe(end !== 'stopped');
     }),
   );
 

@@ -14,6 +14,7 @@ import type { Handle } from '../../handle.ts';
 import { clockOf } from '../clock.ts';
 import type { LimitedHandle } from '../limited.ts';
 import { yearMs, type QueueName } from '../queue.ts';
+import { warnOnce } from './origin.ts';
 import { jobExists, type RoundOwner } from './round-owners.ts';
 import { nextSerial, timeOf, type QueueKeys, type RoundName } from './rows.ts';
 import { pagesOf } from './scan.ts';
@@ -77,6 +78,15 @@ export function addToReceipt(tx: Transaction, host: RoundsHost, owner: RoundOwne
   draftsByAttempt.set(attempt, drafts.set(owner.serial, draft));
 }
 
+/** The start itself is right without its receipt, which matters only after a later `RetryLater`. */
+export function warnOfClosedHost(host: RoundsHost): void {
+  warnOnce(
+    host,
+    `The database of ${host.keys.feature} ${host.keys.name} was closed during a job or step, so an id that it has used is not recorded. ` +
+      'A new use of that id after RetryLater can get the same idempotency keys. Await worker.stop before you close the database.',
+  );
+}
+
 const hasRoomFor = (tx: Transaction, rows: number): boolean =>
   tx.keyCount + rows <= limits.transactionKeysMax - spareKeys;
 
@@ -104,7 +114,14 @@ async function storeAhead(tx: Transaction, drafts: readonly Draft[], { db, keys 
   const fields = { isUnconfirmed: true, ...(hasProof && { proof }) };
   // The attempt's signal replaces that of the worker, which may have stopped before its handler.
   await beside(tx, (options) =>
-    Promise.all(drafts.map(({ host, key, owner, uses }) => host.db.set(key, { owner, uses, ...fields }, options))),
+    Promise.all(
+      drafts.map(({ host, key, owner, uses }) =>
+        host.db.set(key, { owner, uses, ...fields }, options).catch((error: unknown) => {
+          if (!host.router.closed) throw error;
+          warnOfClosedHost(host);
+        }),
+      ),
+    ),
   );
 }
 

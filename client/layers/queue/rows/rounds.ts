@@ -8,10 +8,9 @@ import assert from 'node:assert';
 import type { Key } from '../../../keys/keys.ts';
 import { inSlices } from '../../../ranges/steps.ts';
 import type { Transaction } from '../../../transaction/transaction.ts';
-import { DtpError } from '../../../wire/errors.ts';
 import type { Handle } from '../../handle.ts';
 import { warnOnce } from './origin.ts';
-import { addToReceipt, type Receipt, type RoundsHost, type Target, type Use } from './receipts.ts';
+import { addToReceipt, warnOfClosedHost, type Receipt, type RoundsHost, type Target, type Use } from './receipts.ts';
 import { deleteRounds, listOwner, type RoundOwner } from './round-owners.ts';
 import { allRounds, QueueKeys, type IdRounds, type RoundName, type Rounds } from './rows.ts';
 import { beside } from './settings.ts';
@@ -135,14 +134,8 @@ export class AttemptRounds {
   noteUse(tx: Transaction, use: Use, target: Target): void {
     // A timer that the handler has set keeps its context.
     if (this.#isFinished) return;
-    const { router, keys } = this.#host;
-    if (!router.closed) return addToReceipt(tx, this.#host, this.#owner, use, target);
-    if (!this.#isUnsettled()) return;
-    throw new DtpError(
-      'closed',
-      `The database of ${keys.feature} ${keys.name} was closed during a job or step, which therefore cannot start anything with ` +
-        'an id. Its next attempt can. Await worker.stop before you close the database.',
-    );
+    if (!this.#host.router.closed) addToReceipt(tx, this.#host, this.#owner, use, target);
+    else if (this.#isUnsettled()) warnOfClosedHost(this.#host);
   }
 
   /** The fields to store in the transaction that records a `RetryLater`. */
