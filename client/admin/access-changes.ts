@@ -10,7 +10,7 @@ import { Tag, type Committed, type Message, type Values } from '../wire/messages
 import { isSame, keyBytes, randomBytes } from '../wire/auth/scram.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import { NodeCall } from './node-call.ts';
-import { retryRequest, type RequestAttempt } from './retry-request.ts';
+import { isTransient, retryRequest, type RequestAttempt } from './retry-request.ts';
 
 /** A committed change of users or roles. */
 export interface AccessChange {
@@ -106,7 +106,9 @@ export async function changeAccess(
       throw error;
     }
   };
-  const { node, version } = await retryRequest(router, options, attempt).catch((cause: unknown) => {
+  // A retry would find the change and report success, although no backup will have it.
+  const mayRetry = (error: DtpError): boolean => error.details['reason'] !== 'not-owner' && isTransient(error);
+  const { node, version } = await retryRequest(router, options, attempt, mayRetry).catch((cause: unknown) => {
     if (open === null) throw cause;
     const advice = 'Check the current state with dtp user list and dtp role list.';
     throw new DtpError(

@@ -47,8 +47,8 @@ export function errorOf(answer: Failed): DtpError {
   const { code, message } = fieldsOf(answer);
   if (isForOverload(answer)) return new DtpError('deadline-exceeded', message, { overloaded: true });
   if (message === readOnlyMessage) return readOnlyError();
-  if (code === 'backup-refused') return new DtpError(code, message, { reason: namesOf(answer)['reason'] });
   const { space, reason, key } = namesOf(answer);
+  if (code === 'backup-refused' || (code === 'outcome-unknown' && reason === 'not-owner')) return new DtpError(code, message, { reason });
   if (code === 'change-refused' && reason === 'erased' && typeof key === 'string') {
     const [tenant] = decodeKey(key);
     return new DtpError('tenant-erased', `The tenant ${inspect(tenant)} is erased, so nothing was written.`, { tenant });

@@ -126,8 +126,6 @@ export class Authorizer {
     const caller = new Caller({
       ...observed,
       session: client,
-      user: identity.name,
-      mayWriteAll: () => client.rights.mayWrite(''),
       mayRelease,
       mayRead: (key) => client.rights.mayRead(key),
     });

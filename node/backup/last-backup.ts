@@ -20,7 +20,7 @@ import type { Topology } from '../membership/topology.ts';
 import type { Notices } from '../reserved/notices.ts';
 import type { OwnCommits } from '../reserved/own-commits.ts';
 import type { LeadNotes } from './lead-notes.ts';
-import { isOutdated, limitedTo, withRecord, type StoredRecord } from './stream-records.ts';
+import { isOutdated, withRecord, type StoredRecord } from './stream-records.ts';
 import type { WriteFence } from './write-fence.ts';
 
 /** Milliseconds since 1970, in decimal digits. */
@@ -110,18 +110,13 @@ export class LastBackup {
     this.#isResuming = false;
     if (status === undefined)
       return client.send([Tag.failed, request, 'not-supported', `This needs feature level ${levelOfBackupRecord}.`]);
-    const isLimited = client.mayWriteAll === false;
     const commit = (body: Body, name?: string): void => {
       if (name !== undefined) this.#waitingSinceMs ??= this.#options.nowMs();
       ownCommits.commit(body, commitMs, ([tag]) => {
         if (tag !== Tag.committed)
           return client.send([Tag.failed, request, 'unavailable', 'The write was not confirmed.']);
         if (name !== undefined) this.#noteHeard(name);
-        client.send([
-          Tag.statusIs,
-          request,
-          text === undefined ? {} : { isRecorded: true, ...(isLimited && { isLimited }) },
-        ]);
+        client.send([Tag.statusIs, request, text === undefined ? {} : { isRecorded: true }]);
       });
     };
     const write = (key: Key, value: string, name?: string): void => commit([[], [key, Buffer.from(value)]], name);
@@ -129,9 +124,9 @@ export class LastBackup {
     // No permit follows if the backup is retired, or if a process of 0.4.0 writes it.
     if (text === undefined && (lagMs === null || (uint(lagMs) && isWriting !== false))) writeFence.withdrawPermits();
     if (text !== undefined) {
-      const given = parseRecord(text);
-      if (given === null) return client.send([Tag.failed, request, 'invalid-argument', 'That is not a backup record.']);
-      const record = limitedTo(isLimited ? client.user : undefined, given, this.#stored());
+      const record = parseRecord(text);
+      if (record === null)
+        return client.send([Tag.failed, request, 'invalid-argument', 'That is not a backup record.']);
       const { name, report, facts } = record;
       const live = status.records?.find((each) => each.name === name)?.report;
       // A process that has not noticed the writer yet must not replace its report.

@@ -3,10 +3,10 @@
  * series over (docs/how-backups-work.md). The node does this, so that it holds for every process.
  */
 import type { Clock } from '../../client/wire/environment.ts';
-import { refusalsIn } from '../../client/wire/messages/backup-records.ts';
+import { refusalIn } from '../../client/wire/messages/backup-records.ts';
 import { addNames, fieldsOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
-import type { BackupRecord, Refusal, StreamReport } from '../../client/wire/messages/survey.ts';
+import type { BackupRecord, StreamReport } from '../../client/wire/messages/survey.ts';
 import { parseBody } from '../commit/body.ts';
 import type { Client } from '../commit/client.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -16,11 +16,7 @@ export interface WriteFenceOptions {
   readonly topology: Pick<Topology, 'partitionOf'>;
 }
 
-type Writer = Pick<Client, 'send' | 'user'>;
-
 interface Deadline {
-  /** Undefined if it applies to all users. */
-  readonly users: Refusal['users'];
   readonly sender: string | undefined;
   /** The connection of an embedded database has no heartbeats, so it stays open while its process is paused. */
   readonly client: Pick<Client, 'open'>;
@@ -37,19 +33,19 @@ const unheardMsMax = 4_000;
 const tickMsMax = 1_000;
 const asking =
   'the database cannot confirm that it still owns its backup series. It was paused, or another process has the lock';
-const otherWrites: ReadonlySet<Tag> = new Set([Tag.setAccess, Tag.ledgerAdd, Tag.ledgerRedact, Tag.setSpace]);
-
-/** A client without a login may be the same application, which has opened the directory by itself. */
-const appliesTo = (user: string | undefined, users: Refusal['users']): boolean =>
-  user === undefined || !Array.isArray(users) || users.includes(user);
+/**
+ * Without `setAccess`, because an administrator must be able to remove a backup user who stops the writes wrongly. Only the
+ * acknowledgement of such a change is withheld.
+ */
+const otherWrites: ReadonlySet<Tag> = new Set([Tag.ledgerAdd, Tag.ledgerRedact, Tag.setSpace]);
 
 export class WriteFence {
   readonly #options: WriteFenceOptions;
   /** By the name of the target. A node starts without any, unless it takes over from another process. */
   readonly #deadlines = new Map<string, Deadline>();
-  #refusals: readonly Refusal[] = [];
+  #refusal: string | undefined;
   /** The acknowledgements of commits that were under way when a permit ended. */
-  readonly #held: { readonly response: Message; readonly client: Writer }[] = [];
+  #held: (() => void)[] = [];
   #tickedAtMs: number;
 
   constructor(options: WriteFenceOptions) {
@@ -62,8 +58,7 @@ export class WriteFence {
     const { permit, sender, isWriting } = report ?? {};
     if (permit !== undefined) {
       const monotonicMs = this.#options.machineClock.monotonicMs() + permit.forMs;
-      const users = permit.user === undefined ? undefined : [permit.user];
-      this.#deadlines.set(name, { users, sender, client, monotonicMs, wallMs: permit.untilMs, unheardMs: 0 });
+      this.#deadlines.set(name, { sender, client, monotonicMs, wallMs: permit.untilMs, unheardMs: 0 });
     } else if (isWriting === true || this.#deadlines.get(name)?.sender === sender) this.#deadlines.delete(name);
     this.#release();
   }
@@ -74,27 +69,29 @@ export class WriteFence {
   }
 
   adopt(records: readonly BackupRecord[]): void {
-    this.#refusals = refusalsIn(records);
+    this.#refusal = refusalIn(records);
     this.#release();
   }
 
   /** Clients repeat a write that is `unavailable` until its deadline. */
-  refusalOf(message: Message, client: Writer): Message | null {
-    if (this.#isIdle || (message[0] !== Tag.commit && !otherWrites.has(message[0]))) return null;
-    const refusal = this.#refusalFor(client);
-    if ((refusal === undefined && !this.#isUnconfirmed(client)) || this.#onlyReads(message)) return null;
+  refusalOf(message: Message): Message | null {
+    if (this.#refusal === undefined && this.#deadlines.size === 0) return null;
+    if (message[0] !== Tag.commit && !otherWrites.has(message[0])) return null;
+    if ((this.#refusal === undefined && !this.#isUnconfirmed) || this.#onlyReads(message)) return null;
     const request = message[1] as number;
-    if (refusal === undefined) return [Tag.failed, request, 'unavailable', asking];
-    return addNames<Message>([Tag.failed, request, 'backup-refused', refusal], { reason: 'not-owner' });
+    if (this.#refusal === undefined) return [Tag.failed, request, 'unavailable', asking];
+    return addNames<Message>([Tag.failed, request, 'backup-refused', this.#refusal], { reason: 'not-owner' });
   }
 
   /** Whether a response must not be sent now. If so, it or its replacement goes to `client` later. */
-  withholds(response: Message, client: Writer): boolean {
+  withholds(response: Message, client: { send(message: Message): void }): boolean {
     // A transaction that only reads has the version 0.
-    if (response[0] !== Tag.committed || response[2] === 0 || this.#isIdle) return false;
-    const refusal = this.#refusalFor(client);
-    if (refusal !== undefined) client.send([Tag.failed, response[1], 'outcome-unknown', refusal]);
-    else if (this.#isUnconfirmed(client)) this.#held.push({ response, client });
+    if (response[0] !== Tag.committed || response[2] === 0) return false;
+    if (this.#refusal !== undefined)
+      client.send(
+        addNames<Message>([Tag.failed, response[1], 'outcome-unknown', this.#refusal], { reason: 'not-owner' }),
+      );
+    else if (this.#isUnconfirmed) this.#held.push(() => client.send(response));
     else return false;
     return true;
   }
@@ -111,17 +108,8 @@ export class WriteFence {
     this.#release();
   }
 
-  get #isIdle(): boolean {
-    return this.#refusals.length + this.#deadlines.size === 0;
-  }
-
-  #refusalFor({ user }: Writer): string | undefined {
-    return this.#refusals.find(({ users }) => appliesTo(user, users))?.message;
-  }
-
-  #isUnconfirmed({ user }: Writer): boolean {
-    for (const deadline of this.#deadlines.values())
-      if (appliesTo(user, deadline.users) && this.#hasPassed(deadline)) return true;
+  get #isUnconfirmed(): boolean {
+    for (const deadline of this.#deadlines.values()) if (this.#hasPassed(deadline)) return true;
     return false;
   }
 
@@ -136,8 +124,10 @@ export class WriteFence {
     return operations === null && parseBody(body, this.#options.topology.partitionOf).writeKeys.length === 0;
   }
 
-  /** `send` asks `withholds` again. */
   #release(): void {
-    for (const { response, client } of this.#held.splice(0)) client.send(response);
+    if (this.#held.length === 0 || (this.#refusal === undefined && this.#isUnconfirmed)) return;
+    const held = this.#held;
+    this.#held = [];
+    for (const send of held) send();
   }
 }

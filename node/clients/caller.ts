@@ -56,8 +56,6 @@ export interface CallerOptions {
   readonly writeFence?: { withholds(response: Message, caller: Caller): boolean };
   readonly meter?: RequestMeter;
   readonly traced?: TracedCommits;
-  readonly user?: string;
-  readonly mayWriteAll?: () => boolean;
   readonly mayRead?: (key: string) => boolean;
   readonly mayRelease?: (key: string) => boolean;
 }
@@ -90,14 +88,6 @@ export class Caller {
   /** The client's protocol version. */
   get version(): number {
     return this.#options.session.version;
-  }
-
-  get user(): string | undefined {
-    return this.#options.user;
-  }
-
-  get mayWriteAll(): boolean {
-    return this.#options.mayWriteAll?.() ?? true;
   }
 
   mayRead(key: string): boolean {

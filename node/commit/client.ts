@@ -12,9 +12,6 @@ export interface Client {
   /** The feature level of its release. Absent for the node's own commits. */
   readonly level?: number | undefined;
   readonly open: boolean;
-  /** Absent without a login. */
-  readonly user?: string | undefined;
-  readonly mayWriteAll?: boolean;
   /** For keys that an answer includes although the request did not name them. */
   mayRead?(key: string): boolean;
   /** Whether it may release a hold that changes this key. */

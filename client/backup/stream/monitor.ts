@@ -31,8 +31,6 @@ export const repeatMs = 30_000;
 const holdMsMax = 3_600_000;
 /** A lag that exceeds its limit by this much is an outage. */
 const severeMs = 5_000;
-const limitedPermit =
-  'The user of this backup may not write all keys, so other users can go on writing if another database takes its series over.';
 
 export class Monitor {
   /** Whether this process has the lock, and has not begun to stop. */
@@ -56,7 +54,6 @@ export class Monitor {
   readonly #looks = inTurns();
   #stream: Stream | undefined;
   #hasStoodBy = false;
-  #hasWarnedOfPermit = false;
   /** While no run is going: nothing has changed from `stored` up to `checked`, or has since the time `sinceMs`. */
   #unstored: { stored: Version | undefined; checked: Version | undefined; sinceMs: number } | undefined;
   #reported = { atMs: -Infinity, state: '' };
@@ -175,10 +172,7 @@ export class Monitor {
       ];
       this.#reported = { atMs: nowMs, state: this.#state };
       const record = { name, report, ...(facts && { facts }), ...(lease !== undefined && { lease }) };
-      return tryRecord(this.#cluster, record, () => {
-        if (!this.#hasWarnedOfPermit) this.#options.onAlert(limitedPermit, false);
-        this.#hasWarnedOfPermit = true;
-      });
+      return tryRecord(this.#cluster, record);
     });
   }
 

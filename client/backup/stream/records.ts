@@ -88,31 +88,19 @@ export async function readRecords(cluster: RawCluster, line: string): Promise<Re
   };
 }
 
-/** Resolves to false if the node is of 0.4.0, and has taken only the lag. `onLimited`: the permit spares other users. */
-export async function writeRecord(
-  calls: NodeCalls,
-  record: BackupRecord & { facts?: Facts },
-  onLimited?: () => void,
-): Promise<boolean> {
+/** Resolves to false if the node is of 0.4.0, and has taken only the lag. */
+export async function writeRecord(calls: NodeCalls, record: BackupRecord & { facts?: Facts }): Promise<boolean> {
   const names = { record: JSON.stringify(record), ...(record.report && { lagMs: record.report.lagMs }) };
   const [, , answer] = await calls.askAny(0, (request) => addNames([Tag.backupTaken, request, 0], names), Tag.statusIs);
-  const { isRecorded, isLimited } = answer as { isRecorded?: boolean; isLimited?: boolean };
-  if (isLimited === true && record.report?.permit !== undefined) onLimited?.();
-  return isRecorded === true;
+  return (answer as { isRecorded?: boolean }).isRecorded === true;
 }
 
 /** Like `writeRecord`, but soon resolves to false if the database cannot write. */
-export function tryRecord(
-  { calls, options }: RawCluster,
-  record: BackupRecord & { facts?: Facts },
-  onLimited?: () => void,
-): Promise<boolean> {
-  return writeRecord(new NodeCalls(calls.router, { ...options, timeoutMs: recordMs }), record, onLimited).catch(
-    (error: Error) => {
-      if (!(error instanceof DtpError)) throw error;
-      return false;
-    },
-  );
+export function tryRecord({ calls, options }: RawCluster, record: BackupRecord & { facts?: Facts }): Promise<boolean> {
+  return writeRecord(new NodeCalls(calls.router, { ...options, timeoutMs: recordMs }), record).catch((error: Error) => {
+    if (!(error instanceof DtpError)) throw error;
+    return false;
+  });
 }
 
 /** Replaces the facts about the database's restore. */

@@ -1,5 +1,5 @@
 /** Stops the writes of a database that `open` protects, once another database has taken its series over. */
-import { refusalsIn } from '../../wire/messages/backup-records.ts';
+import { refusalIn } from '../../wire/messages/backup-records.ts';
 import type { RawCluster } from '../cluster.ts';
 import { TargetBusy } from '../fault.ts';
 import type { Target } from '../target.ts';
@@ -19,8 +19,6 @@ export class WriteGuard {
   readonly #target: Target;
   readonly #permit: WritePermit | undefined;
   #isActive = false;
-  /** Of the last refusal that this process has recorded. */
-  #refusedEpoch: number | undefined;
 
   /** A permit needs the node's clock, and a file lock outlasts every pause. */
   constructor(target: Target, isEmbedded: boolean) {
@@ -58,9 +56,7 @@ export class WriteGuard {
     const own = all.filter((each) => each.name === name);
     const isOwnLock = error instanceof TargetBusy && error.holders.some((id) => id === own[0]?.lease);
     if (this.#permit !== undefined) this.#permit.isContested = !isOwnLock;
-    // The refusal of another process may cover only that one's user.
-    const isRefused = refusalsIn(own).some(({ users, epoch }) => users === undefined || epoch === this.#refusedEpoch);
-    if (isOwnLock || isRefused) return undefined;
+    if (isOwnLock || refusalIn(own) !== undefined) return undefined;
     const successor = facts.get(name)?.positions === undefined ? null : await this.#successor(cluster);
     // The series was never this database's, or an operator has decided that it belongs to another one.
     if (successor === null ? error instanceof NotOwner : successor.start?.isHandover === true) this.stop();
@@ -71,7 +67,6 @@ export class WriteGuard {
       `${path.slice(-500)} over, in run ${parseInt(successor.run)}. Stop this application, or start it in an empty directory. ` +
       'To go on with this database instead, stop the other one and run dtp backup with --take-over.';
     const isRecorded = await tryRecord(cluster, { name, refusal: { epoch: successor.epoch, message } });
-    if (isRecorded) this.#refusedEpoch = successor.epoch;
     return isRecorded ? new NotOwner('other', message) : undefined;
   }
 

@@ -1,5 +1,5 @@
 /** What clients and nodes conclude from the records of continuous backups. */
-import type { BackupRecord, BackupStatus, Refusal } from './survey.ts';
+import type { BackupRecord, BackupStatus } from './survey.ts';
 import type { Version } from './transaction.ts';
 
 /** Stands before the `source` of a drill. */
@@ -8,12 +8,10 @@ export const drillPrefix = 'drill:';
 /** `absent`: the database has no continuous backup. `displaced`: another database has taken its series over. */
 export type FlushState = 'stored' | 'waiting' | 'absent' | 'drill' | 'displaced';
 
-/** Those in force. A new run has a higher epoch, and so ends a refusal. */
-export const refusalsIn = (records: readonly BackupRecord[]): Refusal[] =>
-  records.flatMap(({ refusal, facts }) => (refusal && refusal.epoch >= (facts?.epoch ?? 0) ? refusal : []));
-
-/** Why the database refuses writes, if it does. */
-export const refusalIn = (records: readonly BackupRecord[]): string | undefined => refusalsIn(records)[0]?.message;
+/** Why the database refuses writes, if it does. A new run has a higher epoch, and so ends the refusal. */
+export function refusalIn(records: readonly BackupRecord[]): string | undefined {
+  return records.find(({ refusal, facts }) => refusal && refusal.epoch >= (facts?.epoch ?? 0))?.refusal?.message;
+}
 
 /** The changes up to `at` count as stored when every running backup has them, and at least one backup does. */
 export function flushStateOf(status: BackupStatus | undefined, at: Version): FlushState {

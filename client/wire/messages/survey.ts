@@ -72,8 +72,6 @@ export interface StreamReport {
 export interface Permit {
   readonly forMs: number;
   readonly untilMs: number;
-  /** Set by the node if the sender may not write all keys. The permit then limits only this user. */
-  readonly user?: string | undefined;
 }
 
 export const isBehind = ({ lagMs, lagMsMax, problem }: StreamReport): boolean =>
@@ -95,14 +93,7 @@ export interface BackupRecord {
   /** The ID of the lease with which a process of this database has last written to the series. */
   readonly lease?: string;
   /** Another database has taken the series over from the run with this epoch. Null withdraws it. */
-  readonly refusal?: Refusal | null;
-}
-
-export interface Refusal {
-  readonly epoch: number;
-  readonly message: string;
-  /** Set by the node if no sender may write all keys. Only their own writes are refused then. */
-  readonly users?: readonly string[] | undefined;
+  readonly refusal?: { readonly epoch: number; readonly message: string } | null;
 }
 
 export interface ClockNote {

@@ -1,4 +1,4 @@
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { RawCluster } from '../../../client/backup/cluster.ts';
 import { writeRecord } from '../../../client/backup/stream/records.ts';
 import { routerOf } from '../../../client/router-of.ts';
@@ -37,27 +37,25 @@ it.each([true, false])('another process withdraws the permit only if it is the w
   expect(writesAfter(11)).toBe(isWriting);
 });
 
-it('a user who may not write all keys stops only its own writes', () =>
+it.each([
+  ['unavailable', { report: { ...report, permit: { forMs: 0, untilMs: 0 } } }],
+  ['backup-refused', { refusal: { epoch: 9, message: 'stop' } }],
+])('a user who may only back up makes all writes fail with %s, and can still be removed', (code, fields) =>
   inCluster(
     async ({ db, cluster }) => {
       const [ann, bob] = await Promise.all(['ann', 'bob'].map((user) => cluster.connect({ user })));
-      const onLimited = vi.fn();
-      const writersAfter = async (sender, fields) => {
-        await writeRecord(new RawCluster(routerOf(sender), {}).calls, { name: 'shop', ...fields }, onLimited);
-        const write = (each, i) =>
-          each.set(['shop', i], 1, { timeoutMs: 500 }).then(
-            () => 'done',
-            ({ code }) => code,
-          );
-        return (await Promise.all([ann, bob, db].map(write))).join(' ');
-      };
-      const lapsed = { ...report, permit: { forMs: 0, untilMs: 0, user: 'bob' } };
-      const refusal = { epoch: 9, message: 'stop', users: ['bob'] };
-      expect(await writersAfter(ann, { report: lapsed })).toBe('unavailable done done');
-      expect(await writersAfter(ann, { refusal })).toBe('backup-refused done done');
-      expect(await writersAfter(bob, { refusal })).toBe('backup-refused backup-refused done');
-      for (const sender of [db, ann]) expect(await writersAfter(sender, { refusal })).not.toContain('done');
-      expect(onLimited).toHaveBeenCalledOnce();
+      const stop = (sender) => writeRecord(new RawCluster(routerOf(sender), {}).calls, { name: 'shop', ...fields });
+      await expect(stop(bob)).rejects.toMatchObject({ code: 'not-allowed' });
+      await stop(ann);
+      for (const each of [bob, db]) await expect(each.set('a', 1, { timeoutMs: 500 })).rejects.toMatchObject({ code });
+      await expect(db.access.removeUser('ann', { timeoutMs: 3_000 })).rejects.toMatchObject({
+        code: 'outcome-unknown',
+      });
+      expect((await db.access.users()).map(({ name }) => name)).not.toContain('ann');
     },
-    { roles: { shop: { read: [[]], write: [['shop']], operate: true } }, users: { ann: ['shop'], bob: ['shop'] } },
-  ));
+    {
+      roles: { backup: { read: [[]], operate: true }, shop: { read: [[]], write: [[]] } },
+      users: { ann: ['backup'], bob: ['shop'] },
+    },
+  ),
+);
