@@ -20,7 +20,7 @@ import { addressSpaceLeft } from '../runtime/lmdb/table-file.ts';
 import { warnOfBuildOutput } from './build-output.ts';
 import { watchClock } from './clock-watch.ts';
 import { DirectoryKeys } from './directory-keys.ts';
-import { clusterMemberFailure, failure, replacedFailure } from './failures.ts';
+import { clusterMemberFailure, failure, replacedFailure, withNewDirectoryAdvice } from './failures.ts';
 import type { EmbeddedDisk } from './guarded-disk.ts';
 import { HostedNode } from './hosted-node.ts';
 import { InlineWrites } from './inline-writes.ts';
@@ -63,7 +63,9 @@ export async function attach(options: AttachOptions): Promise<Attachment> {
   checkRuntime(location);
   const keys = await DirectoryKeys.fetch(location, options.encryption);
   const storage = new DirectoryStorage(options, prepareDirectory(location, create, { readOnly }), keys);
-  await keys.check({ mayFetch: false });
+  await keys.check({ mayFetch: false }).catch((error: DtpError) => {
+    throw options.isProtected === true ? withNewDirectoryAdvice(error) : error;
+  });
   const [directory, { audit, history }] = [nodeDirectoryOf(location), options];
   if (!readOnly && audit !== undefined) await storeSetting(directory, 'audit', () => audit);
   if (!readOnly && history !== undefined)

@@ -108,6 +108,14 @@ const keyAdvice = {
   'wrong-key': 'Nothing was changed. Use that key; if it was replaced since, pass it as encryption.former.',
 };
 
+/** A process without `backup` has no series to check its key against. Without that key, nobody can tell whether it has written. */
+export function withNewDirectoryAdvice(error: DtpError): DtpError {
+  if (error.details['reason'] !== 'wrong-key') return error;
+  const advice =
+    'If a process without the option backup has created this directory with a wrong key, move it away and start again.';
+  return new DtpError(error.code, `${error.message} ${advice}`, error.details, { cause: error.cause });
+}
+
 /** The innermost cause that is known decides. No `instanceof Error`: under Jest, errors of Node.js come from another realm. */
 export function explain(location: string, error: unknown): DtpError {
   if (error instanceof DtpError && 'reason' in error.details) return error;
