@@ -148,4 +148,6 @@ export interface RestoreResult extends Pick<BackupInfo, 'backup' | 'cluster' | '
   readonly expired: number;
   /** With `pauseWork`: the number of paused queues, sagas and workflows. */
   readonly paused?: number;
+  /** Set if the source did not end cleanly, or if only its own clock shows that this is the state at the time `at`. */
+  readonly warning?: string;
 }

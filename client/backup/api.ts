@@ -251,7 +251,14 @@ export function restore(router: Router, location: unknown, options: RestoreOptio
     );
     if (picked.warning !== undefined && drill !== true) router.environment.warn?.(`db.restore: ${picked.warning}`);
     const { cluster, instant, time } = picked.manifest;
-    return { backup: picked.folder.path, cluster, instant, time, ...restored };
+    return {
+      backup: picked.folder.path,
+      cluster,
+      instant,
+      time,
+      ...restored,
+      ...(picked.warning !== undefined && { warning: picked.warning }),
+    };
   });
   return result.catch((cause: unknown) => {
     if (!(cause instanceof DtpError)) throw cause;

@@ -15,7 +15,7 @@ import { streamLease } from '../s3/lease.ts';
 import type { Uptime } from '../../wire/uptime.ts';
 import { endOf, type Branch, type Catalog, type Point } from './catalog.ts';
 import { nameOf } from './files.ts';
-import { readHeartbeat } from './runs.ts';
+import { readHeartbeat, type RunStart } from './runs.ts';
 
 /** What the writer's clock showed at a version. */
 export interface Reading extends Point {
@@ -92,6 +92,22 @@ export class Readings {
     return first !== undefined && (await skewOf(first)) <= toleranceMs ? skewMs : 0;
   }
 
+  /** Why the point may not be the state at its real time. Undefined if the store's times of the files around it confirm that. */
+  async doubtAbout(branch: Branch, point: Point): Promise<string | undefined> {
+    const { value: next } = await this.of(branch, point.instant - 1).next();
+    const skewMs = next === undefined ? NaN : await skewOf(next);
+    if (next === undefined || Number.isNaN(skewMs)) return 'the series has no second clock to confirm it';
+    if (skewMs > toleranceMs) return `it was ${Math.round(skewMs / 1_000)} s ahead of the store's`;
+    const { value: last = next } = await this.of(
+      branch,
+      Math.round(next.instant - next.spanMs * ticksPerMs) - 1,
+    ).next();
+    const lateMs = Math.max(-skewMs, ((await last.storedMs()) ?? 0) - timeOf(point));
+    return lateMs > toleranceMs
+      ? `the store received that state only ${Math.round(lateMs / 1_000)} s later`
+      : undefined;
+  }
+
   async #heartbeatMs({ id, files }: Branch): Promise<number | undefined> {
     const kept = (await this.#uploadsIn(files.folder))?.get('heartbeat.json');
     if (kept !== undefined) return (await readHeartbeat(this.#catalog.series, id))?.renewedMs ?? kept;
@@ -121,6 +137,16 @@ export async function setBackMsBetween(catalog: Catalog, earlier: Branch | null,
 /** What the database saw of the clock between the point and the start of the run. */
 const notesAfter = ({ instant }: Point, { start }: Branch): ClockNote[] =>
   notesSince(start?.clockNotes ?? [], wallMsOf(instant));
+
+/** The largest step back between two runs. It includes the end of a fast clock that neither run has seen. */
+function notedSetBackMs({ clockNotes = [], clock }: RunStart): number {
+  const settings = [...clockNotes, ...(clock ? [clock] : [])];
+  const steps = settings.map(
+    ({ boot, offsetMs }, i) =>
+      offsetMs - (settings.slice(i + 1).find((each) => each.boot === boot)?.offsetMs ?? offsetMs),
+  );
+  return Math.max(0, ...steps);
+}
 
 /** NaN if the store's time is unknown. */
 const skewOf = async (reading: Reading): Promise<number> => timeOf(reading) - ((await reading.storedMs()) ?? NaN);
@@ -170,7 +196,7 @@ export async function precedesUndatedChange(catalog: Catalog, branch: Branch, po
     const runningMs = segment.timeMs - startedMsOf(branch);
     if (
       start.clockNotes?.some(isLeading) === true ||
-      Math.max(setBackMs, leadOf(begin), leadOf(endOf(segment))) > toleranceMs
+      Math.max(setBackMs, notedSetBackMs(start), leadOf(begin), leadOf(endOf(segment))) > toleranceMs
     ) {
       const startedAt = segment.to - Math.max(0, runningMs) * leadingRate * ticksPerMs;
       const content = await files.read(segment);

@@ -7,6 +7,7 @@ import { streamLease } from '../s3/lease.ts';
 import { nothingThatOld, pickBackup } from '../series.ts';
 import type { Target } from '../target.ts';
 import { Catalog, type Point } from './catalog.ts';
+import { Readings } from './clock-steps.ts';
 import { locate, msAfter, msOf, type At, type Located } from './locate.ts';
 import { Moment } from './moment.ts';
 import { plansFor } from './plan.ts';
@@ -25,7 +26,7 @@ export interface PickOptions {
   readonly onNote?: ((note: string) => void) | undefined;
 }
 
-/** `cut` is its place in the series. `contents` is set if it has been verified, and `warning` if it may lack writes. */
+/** `cut` is its place in the series. `contents` is set if it has been verified, and `warning` if it may not be the wanted state. */
 export type Picked = Backup & { cut?: Cut; contents?: Contents; warning?: string | undefined };
 
 const pollMs = 1_000;
@@ -47,7 +48,11 @@ async function pickWithin(attempts: number, series: Folder, at: At | undefined, 
     located = await locate(catalog, at, options.run, uptime);
   }
   const built = located && (await build(catalog, located, options));
-  if (built instanceof Backup) return built;
+  if (built instanceof Backup) {
+    const found = located as Located;
+    const warnings = [await warningOfEnd(catalog, found), at instanceof Date && (await warningOfClock(catalog, found))];
+    return Object.assign(built, { warning: warnings.filter(Boolean).join(' ') || undefined });
+  }
   // The writer may have pruned the base meanwhile.
   if (built !== null && attempts > 1 && (await Catalog.of(series)).backups[0] !== catalog.backups[0])
     return pickWithin(attempts - 1, series, at, options);
@@ -76,7 +81,7 @@ async function build(catalog: Catalog, { cut, point }: Located, options: PickOpt
       await checked(backup, options);
       if (first !== undefined)
         options.onNote?.(`The restore starts from the earlier backup ${base.name}, because ${first.message}`);
-      return Object.assign(backup, { cut, warning: await warningOf(catalog, { cut, point }) });
+      return Object.assign(backup, { cut });
     } catch (error) {
       if (!isDamage(error)) throw error;
       first ??= error;
@@ -88,7 +93,7 @@ async function build(catalog: Catalog, { cut, point }: Located, options: PickOpt
 }
 
 /** The last moment of a run is the last state of its database only if the writer has said so. */
-async function warningOf(catalog: Catalog, { cut, point }: Located): Promise<string | undefined> {
+async function warningOfEnd(catalog: Catalog, { cut, point }: Located): Promise<string | undefined> {
   const branch = await catalog.branch(cut.branch);
   const tail = branch?.isRun === true ? await catalog.tail(branch) : null;
   if (tail === null || point.instant < tail.end.instant) return undefined;
@@ -96,6 +101,17 @@ async function warningOf(catalog: Catalog, { cut, point }: Located): Promise<str
   return (
     `The backup in ${catalog.series.path} did not end cleanly: a process on ${branch?.start?.host ?? 'another machine'} ` +
     `was killed, could not store its last changes, or is still running. Writes after ${point.time} may be missing.`
+  );
+}
+
+/** A wrong clock can leave the same files as a right one, so the absence of a step proves nothing. */
+async function warningOfClock(catalog: Catalog, { cut, point }: Located): Promise<string | undefined> {
+  const branch = await catalog.branch(cut.branch);
+  const doubt = branch === null ? undefined : await new Readings(catalog).doubtAbout(branch, point);
+  if (doubt === undefined) return undefined;
+  return (
+    `${point.time} is the time by the clock of the database that was backed up, and ${doubt}. ` +
+    'If that clock was fast, this state is earlier by as much, and if it was slow, later.'
   );
 }
 

@@ -60,7 +60,9 @@ export function registerRestoreAccess(program: Command, terminal: Terminal): voi
       .addHelpText('after', help),
   ).action(async (directory: string, options: Options) => {
     const { dryRun = false, json = false } = options;
-    const { time, differences } = await restoreAccess(directory, options);
+    const { time, differences } = await restoreAccess(directory, options, (note) =>
+      terminal.note(json ? JSON.stringify({ note }) : note),
+    );
     if (json) return terminal.out(JSON.stringify({ time, dryRun, differences }));
     for (const { kind, name, action } of differences) terminal.out(`${kind} ${name}: ${leftAlone[action] ?? action}`);
     const count = differences.filter(isChange).length;
@@ -71,9 +73,11 @@ export function registerRestoreAccess(program: Command, terminal: Terminal): voi
 async function restoreAccess(
   directory: string,
   options: Options,
+  onNote: (note: string) => void,
 ): Promise<{ time: string; differences: AccessDifference[] }> {
   const target = await targetAt(directory, options);
   const backup = await pickMoment(target.folder(), options.at, { target, check: (each) => each.access() });
+  if (backup.warning !== undefined) onNote(backup.warning);
   const { folder, manifest } = backup;
   const bytes = await backup.access();
   if (bytes === null) {

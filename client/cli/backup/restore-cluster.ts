@@ -74,7 +74,17 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
     });
     const { cluster, instant, time } = backup.manifest;
     if (json)
-      return terminal.out(JSON.stringify({ backup: backup.folder.path, cluster, instant, time, ...restored, access }));
+      return terminal.out(
+        JSON.stringify({
+          backup: backup.folder.path,
+          cluster,
+          instant,
+          time,
+          ...restored,
+          access,
+          warning: backup.warning,
+        }),
+      );
     const { keys, written, expired, malformed = 0 } = restored;
     terminal.out(
       `The cluster has the ${counted(keys, 'key')} of "${cluster}" as of ${time}; all keys and checksums were ` +

@@ -152,7 +152,7 @@ async function pickRange(
 ): Promise<Backup> {
   const target = await targetAt(directory, options);
   const onNote = (note: string): void => terminal.note(options.json === true ? JSON.stringify({ note }) : note);
-  return withProgress(terminal, options, (show) => {
+  const picked = await withProgress(terminal, options, (show) => {
     const check = async (backup: Backup): Promise<void> => {
       let done = 0;
       for await (const { length } of rowsOfAll(bounds, (each) => backup.rows(each, show)))
@@ -160,6 +160,8 @@ async function pickRange(
     };
     return pickMoment(target.folder(), options.at, { run: options.run, target, check, onNote });
   });
+  if (picked.warning !== undefined) onNote(picked.warning);
+  return picked;
 }
 
 function fromHistory(job: Job): Promise<Tally> {

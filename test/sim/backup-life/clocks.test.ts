@@ -13,7 +13,7 @@ async function story() {
   const site = newSite(1);
   const { world, store, settle } = site;
   let [machine, value] = [await new Machine(site, 'm0').boot(3_600_000), 0];
-  const moments = [];
+  const [moments, warnings] = [[], []];
   let here;
   const steps = {
     write: () => settle(machine.db.set('a', ++value)).then(() => world.runFor(3_000)),
@@ -40,14 +40,17 @@ async function story() {
     settle(
       pickMoment(series, at, { run, target: here }).then(async (found) => (await entriesIn(found.rows()))[0].value),
     );
-  /** For each mark, whether a restore is right or refused. A copy on a disk has none of the store's times. */
+  /** For each mark, whether a restore is right, refused, or wrong with a warning. A copy on a disk has none of the store's times. */
   const outcomes = async (series, aheadMs) => {
     const found = [];
     for (const { at, value } of moments) {
-      const restored = await valueAt(series, new Date(+at + aheadMs)).catch((error) =>
-        error.kind ? 'refused' : Promise.reject(error),
+      const picked = await settle(pickMoment(series, new Date(+at + aheadMs), { target: here })).catch((error) =>
+        error.kind ? null : Promise.reject(error),
       );
-      found.push(restored === value ? 'right' : restored);
+      const restored = picked && (await settle(entriesIn(picked.rows())))[0].value;
+      const wrong = picked?.warning?.includes('by the clock') ? 'warned' : restored;
+      warnings.push(picked?.warning);
+      found.push(restored === value ? 'right' : (wrong ?? 'refused'));
     }
     return found.join(' ');
   };
@@ -56,10 +59,11 @@ async function story() {
     const { target } = (await new Machine(site, 'reader').boot()).job;
     return { onS3: await outcomes(target.folder(), aheadMs), onDisk: await outcomes(store.series, aheadMs) };
   };
-  return { play, valueAt, moments, store };
+  return { play, valueAt, moments, store, warnings };
 }
 
 const fastRun = 'write open mark stop jump:60000 boot open write stop jump:-60000';
+const fastWithoutBackup = 'write open stop wait:25000 jump:20000 boot write stop jump:-20000 mark wait:30000';
 
 it.each([
   [
@@ -191,6 +195,9 @@ it.each([
     'right right right',
     'right right right',
   ],
+  ['after a start without a backup', `${fastWithoutBackup} boot open write stop`, 'refused', 'refused'],
+  ['without any trace', `${fastWithoutBackup} reboot boot open write stop`, 'warned', 'warned'],
+  ['never, but forward', 'jump:-20000 write open write mark write jump:20000 write stop', 'warned', 'warned'],
   ['after the last run', `${fastRun} wait:5000 mark wait:70000 restoreHere`, 'right refused', 'right refused'],
   [
     'wrongly, and then corrected',
@@ -223,11 +230,20 @@ it('three nodes note a step of the cluster’s time, but not one wrong clock', (
 it('only the store reveals a correction that is followed by a long pause and a reboot', async () => {
   const text =
     'write open stop jump:20000 boot open write stop jump:-20000 wait:5000 mark wait:30000 reboot boot open write stop';
-  expect(await (await story()).play(text)).toMatchObject({ onS3: 'refused' });
+  expect(await (await story()).play(text)).toEqual({ onS3: 'refused', onDisk: 'warned' });
 });
 
 it('the store reveals to any machine that the last run was fast', async () => {
-  expect(await (await story()).play(`${fastRun} wait:5000 mark`)).toMatchObject({ onS3: 'right refused' });
+  expect(await (await story()).play(`${fastRun} wait:5000 mark`)).toEqual({
+    onS3: 'right refused',
+    onDisk: 'right warned',
+  });
+});
+
+it('a time that the store confirms gives no warning', async () => {
+  const { play, warnings } = await story();
+  await play('write open write mark write mark stop');
+  expect(warnings.map(Boolean)).toEqual([false, false, true, true]);
 });
 
 it('a clock that is always fast keeps its own times', async () => {

@@ -67,13 +67,25 @@ it('a wrong key leaves no database behind, and two handles then share one drill'
   expect(fs.readdirSync(at('staging'))).toEqual(['n1']);
 });
 
+it('names the remedy if a process without the option has bound a wrong key', async () => {
+  const [right, wrong] = [1, 2].map(() => ({ key: { value: randomBytes(32) } }));
+  const backup = { target: at('bound-series'), onError() {} };
+  const first = await opened(':memory:', { backup, encryption: right });
+  await first.set('a', 1).then(() => first.close());
+  await (await opened(at('bound'), { encryption: wrong })).close();
+  await expect(open(at('bound'), { backup, encryption: wrong })).rejects.toMatchObject({ code: 'invalid-argument' });
+  await expect(open(at('bound'), { backup, encryption: right })).rejects.toThrow('move it away');
+  fs.renameSync(at('bound'), at('bound-before'));
+  expect(await (await opened(at('bound'), { backup, encryption: right })).get('a')).toBe(1);
+});
+
 it('flushBackup works in a handle without the option, and a restore of a running source warns', async () => {
   const [target, onNote] = [at('flushed-series'), vi.fn()];
   await opened(at('flushed'), { backup: { target, intervalMs: 600_000 } });
   const [worker, copy] = [await opened(at('flushed')), await opened()];
   await worker.set('paid', 1);
   await worker.flushBackup();
-  await copy.restore(target, { onNote, drill: true });
+  expect((await copy.restore(target, { onNote, drill: true })).warning).toContain('not end cleanly');
   expect([await copy.get('paid'), onNote.mock.calls.join()]).toEqual([1, expect.stringContaining('not end cleanly')]);
   await expect(worker.flushBackup({ timeout: 1 } as never)).rejects.toMatchObject({ code: 'invalid-argument' });
 });
