@@ -19,17 +19,10 @@ export interface SourceHashes {
   readonly constants: string;
   /** Of what often changes without effect: values that may be caches, and the conversions of the schema. */
   readonly state: string;
+  /** Of all that is equal in every process of one program. */
+  readonly stable: string;
   /** Something could not be read, so equal hashes prove nothing. */
   readonly isPartial?: boolean;
-}
-
-/** A build of the index functions that has agreed with all rows. A write by another build removes the optional fields. */
-export interface RecordedBuild {
-  readonly source: SourceHashes;
-  /** By the cluster's timestamps. */
-  readonly quietSinceMs?: number;
-  /** It has written or compared every row. */
-  readonly isCurrent?: boolean;
 }
 
 export interface RecordedIndex {
@@ -38,6 +31,11 @@ export interface RecordedIndex {
   readonly global?: boolean;
   readonly fingerprint: string;
   readonly source: SourceHashes;
+  /** The builds of its function (keys/identity/build.ts) that may write in this turn, and those that did before them. */
+  readonly builds: readonly string[];
+  readonly former?: readonly string[];
+  /** The user has stated that these builds are the same, so they share their turns. */
+  readonly same?: readonly string[];
 }
 
 /** A copy of the state key of an index. */
@@ -59,7 +57,9 @@ export interface SpaceRecord {
   readonly newestRow: number;
   /** The indexes of the version in force. */
   readonly indexes: readonly RecordedIndex[];
-  readonly builds?: readonly RecordedBuild[];
+  /** A commit that stores entries claims it. It is absent, and counts as 0, until a second build of the version wants to write. */
+  readonly turn?: number | undefined;
+  readonly isChangingTurn?: boolean;
   /** The space is a table of the gateway with indexes, so a commit that changes a row must read the table's definition. */
   readonly hasTableIndexes?: boolean;
   /** The name is that of tenants (tenant-keys.ts), and each of their spaces has its own record. */
@@ -78,6 +78,15 @@ export const noSpaceRecord: SpaceRecord = { version: 0, newestRow: 1, indexes: [
 export const spaceRecordBytesMax = 64 * 1_024;
 /** Every node keeps all records in memory, and two nodes compare their versions when they connect. */
 export const spaceRecordsMax = 10_000;
+
+/** A claim is one number: the version in force and, if the commit depends on its index functions, their turn. */
+const turnUnit = schemaVersionMax + 1;
+export const claimFor = (version: number, turn = -1): number => version + (turn + 1) * turnUnit;
+
+/** Negative if the claim is out of date, and positive if the record is. */
+export function compareClaim(claim: number, { version, turn = 0 }: SpaceRecord): number {
+  return (claim % turnUnit) - version || (claim < turnUnit ? 0 : claim - claimFor(version, turn));
+}
 
 /** The name of a space as it stands in encoded keys, without the bytes that begin and end a string. */
 export type SpaceId = string;
@@ -131,7 +140,8 @@ export function encodeSpaceRecord(record: SpaceRecord): Uint8Array {
     isTenant,
     isOfTenant,
     states = [],
-    builds = [],
+    turn,
+    isChangingTurn,
   } = record;
   return encodeValue({
     version,
@@ -139,7 +149,7 @@ export function encodeSpaceRecord(record: SpaceRecord): Uint8Array {
     indexes,
     migration,
     details,
-    ...(builds.length > 0 && { builds }),
+    ...(turn !== undefined && { turn, isChangingTurn }),
     ...(hasTableIndexes === true && { hasTableIndexes }),
     ...(isTenant === true && { isTenant }),
     ...(isOfTenant === true && { isOfTenant, states }),
@@ -155,15 +165,15 @@ export function decodeSpaceRecord(value: Value): SpaceRecord {
 }
 
 function isRecord(value: unknown): value is SpaceRecord {
-  const { version, newestRow, indexes, migration, builds = [] } = (value ?? {}) as Record<string, unknown>;
+  const { version, newestRow, indexes, migration, turn = 0 } = (value ?? {}) as Record<string, unknown>;
   const { phase, rows } = (migration ?? {}) as Record<string, unknown>;
   return (
     isVersion(version) &&
     isVersion(newestRow) &&
     Array.isArray(indexes) &&
     indexes.every(isIndex) &&
-    Array.isArray(builds) &&
-    builds.every((build: Partial<RecordedBuild> | null) => typeof build?.source?.code === 'string') &&
+    Number.isSafeInteger(turn) &&
+    (turn as number) >= 0 &&
     (migration === null || (typeof phase === 'string' && phase.length <= 100 && Number.isSafeInteger(rows)))
   );
 }

@@ -5,6 +5,7 @@
  * "not built".
  */
 import type { SourceHashes } from '../formats/space-record.ts';
+import { hasBuild } from './identity/build.ts';
 import { isEditedSource, isKeptSource } from './identity/function-source.ts';
 import { isPlainObject, type Index, type TenantFamily } from './indexes.ts';
 import { schemaVersionFor, type SpaceDefinition } from './space.ts';
@@ -25,6 +26,10 @@ export interface BuiltState {
   readonly source: SourceHashes;
   readonly since: number;
   readonly version: number;
+  /** The builds of the function that agree with all rows while this state lasts. Others must compare the rows. */
+  readonly builds: readonly string[];
+  /** Another build is about to write, so no reader may rely on a copy of this state. */
+  readonly isEnding?: boolean;
 }
 
 /** The migration to this version changes or drops the index. */
@@ -34,6 +39,15 @@ export interface ClosedState {
 
 export const isBuiltState = (state: unknown): state is BuiltState => isPlainObject(state) && 'since' in state;
 export const isClosedState = (state: unknown): state is ClosedState => isPlainObject(state) && 'closedBy' in state;
+
+export const listsBuild = (state: unknown, index: Index): boolean =>
+  isBuiltState(state) && hasBuild(state.builds, index.build);
+
+/** Whether only the rows can tell that the index is complete for this build. */
+export const isOfOtherBuild = (state: unknown, { space, index }: DefinedIndex): boolean =>
+  isBuiltState(state) &&
+  !hasBuild(state.builds, index.build) &&
+  space.versioning?.namesIndex(index.name, state.version) !== true;
 
 /** Whether the index is complete for this definition, as far as its state tells. */
 export function serves(state: unknown, defined: DefinedIndex): boolean {
@@ -65,7 +79,7 @@ export function isConfirmed(state: unknown, defined: DefinedIndex): boolean {
 }
 
 /** The state of an index that is complete for this definition. It goes on serving the earlier versions that `before` served. */
-export function builtState(defined: DefinedIndex, before?: unknown): BuiltState | boolean {
+export function builtState(defined: DefinedIndex, before?: unknown, builds?: readonly string[]): BuiltState | boolean {
   const { space, index } = defined;
   if (space.versioning === undefined || index.isOfTable) return index.isUnique;
   const { version } = space.versioning;
@@ -77,5 +91,7 @@ export function builtState(defined: DefinedIndex, before?: unknown): BuiltState 
     source: index.source,
     since,
     version,
+    builds: builds ?? (isBuiltState(before) ? before.builds : []),
+    isEnding: builds === undefined && isBuiltState(before) && before.isEnding === true,
   };
 }

@@ -19,6 +19,7 @@ import { limits } from '../wire/limits.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { isTupleKey } from '../wire/placement/tuple-keys.ts';
 import { featureFamily } from './feature-keys.ts';
+import { buildNameOf } from './identity/build.ts';
 import { fingerprintOf } from './identity/fingerprint.ts';
 import { sourceHashesOf } from './identity/function-source.ts';
 import { withKeyArgument } from './key-argument.ts';
@@ -86,6 +87,7 @@ export class Index {
   isGlobal = false;
   readonly #valuesOf: IndexFunction<unknown>;
   #fingerprint: string | undefined;
+  #build: string | undefined;
   #source: SourceHashes | undefined;
 
   constructor(space: string, name: string, valuesOf: IndexFunction<unknown>, isUnique: boolean, isOfTable = false) {
@@ -110,6 +112,11 @@ export class Index {
   /** @internal */
   get source(): SourceHashes {
     return (this.#source ??= sourceHashesOf(this.given?.fn, this.given?.schema));
+  }
+
+  /** @internal */
+  get build(): string {
+    return (this.#build ??= this.isOfTable ? '' : buildNameOf(this.source, this.given?.fn, this.given?.schema));
   }
 
   /** The entries of a row, by encoded key. @throws DtpError `value-invalid`, with the function's error as its cause. */

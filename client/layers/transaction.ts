@@ -198,7 +198,7 @@ export class Transaction extends CoreTransaction {
   protected override rowsOf(selector: Selector, options: RowOptions | undefined): Rows<Row> {
     const lookup = lookupOf(selector);
     if (lookup === undefined) return super.rowsOf(selector, options);
-    return lookUp(routerOf(this.db), this, lookup, selector, options);
+    return lookUp(this.db, this, lookup, selector, options);
   }
 }
 

@@ -25,8 +25,8 @@ const expiryMarginMs = 10_000;
 const checkedRowsMax = 20_000;
 const checkedBytesMax = 32 * 1_024 * 1_024;
 
-function expiresSoon(router: Router, { value, version }: StoredRow, moment: Moment): boolean {
-  return (dueMsOf(value, version) ?? Infinity) < router.wallMsAt(moment.at) + expiryMarginMs;
+function expiresSoon(router: Router, { value, version }: StoredRow, moment: Moment, marginMs: number): boolean {
+  return (dueMsOf(value, version) ?? Infinity) <= router.wallMsAt(moment.at) + marginMs;
 }
 
 /** `expected` has entries with their rows. */
@@ -55,9 +55,10 @@ export function firstMissedOf(
   { space, index, family }: DefinedIndex,
   { rows, moment }: ScannedPage,
   calls: OperationOptions,
+  marginMs = expiryMarginMs,
 ): Promise<EncodedKey | undefined> {
   const expected: [EncodedKey, EncodedKey][] = [];
-  for (const row of rows.filter((each) => !expiresSoon(router, each, moment))) {
+  for (const row of rows.filter((each) => !expiresSoon(router, each, moment, marginMs))) {
     try {
       const value = decodeOf(inSpace(space, decodeParts(row.key)), row.value);
       for (const [entry, { isGlobal }] of index.entriesOf(row.key, value))
@@ -214,8 +215,12 @@ export function mismatchError({ space, index }: DefinedIndex, row: EncodedKey): 
   });
 }
 
-/** A version states which indexes it keeps, and `db.migrate` checks all rows. */
+/** A higher version states which indexes it keeps, and `db.migrate` checks all rows. */
 function warnOfUnchecked(router: Router, { space, index }: DefinedIndex, reason: string): void {
+  if (space.versioning?.version === 1)
+    router.environment.warn?.(
+      `The ${index.label} was built without a version, and ${reason}. db.migrate(space) checks all rows.`,
+    );
   if (space.versioning !== undefined) return;
   router.environment.warn?.(
     `Lookups in the ${index.label} miss any row whose indexed values migrate changes, and ${reason}. ` +

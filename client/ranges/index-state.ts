@@ -8,9 +8,9 @@ import type { Router } from '../connection/routing.ts';
 import {
   isBuiltState,
   isClosedState,
+  isOfOtherBuild,
   mayServe,
   serves,
-  type BuiltState,
   type DefinedIndex,
 } from '../keys/index-states.ts';
 import type { Index } from '../keys/indexes.ts';
@@ -18,8 +18,9 @@ import { encodeKey } from '../keys/keys.ts';
 import { schemaVersionFor } from '../keys/space.ts';
 import { decodeOf } from '../keys/stored.ts';
 import type { OperationOptions } from '../options.ts';
-import { isBuildAdmitted, requireBuild } from '../schemas/builds/build-check.ts';
-import { knownStored, lastStored, readCopy, recordFor, type Stored } from '../schemas/records.ts';
+import { compareRows } from '../schemas/builds/comparison.ts';
+import { BuildWait } from '../schemas/builds/wait.ts';
+import { knownStored, readCopy, type Stored } from '../schemas/records.ts';
 import { DtpError } from '../wire/errors.ts';
 import { NEWEST, RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
@@ -44,19 +45,25 @@ export interface Trust {
   readonly value: Value;
   readonly state: unknown;
   readonly untilMs: number;
-  /** The schema version in force, if the state is from the record of a space in tenants. */
+  /** The schema version in force and its turn, if the state is from the record of a space in tenants. */
   readonly inForce?: number;
+  readonly turn?: number;
 }
 
 /** By handle for the present, and by moment for a snapshot, whose answer cannot change. */
 const trusted = new WeakMap<Router | Moment, WeakMap<Index, Trust>>();
 
+/** Otherwise each page needs its own check. */
+const isLasting = (state: unknown, defined: DefinedIndex): boolean =>
+  !isBuiltState(state) || (state.isEnding !== true && !isOfOtherBuild(state, defined));
+
 /** The states of a space in tenants are copied to its record, which every replica group has. */
-function trustInRecord({ record, version, askedMs }: Stored, { name }: Index): Trust {
-  const copy = record.states?.find((each) => each.name === name);
+function trustInRecord({ record, version, askedMs }: Stored, defined: DefinedIndex): Trust {
+  const copy = record.states?.find((each) => each.name === defined.index.name);
   // After a restore, the copy has a version of another timeline.
   const since = Math.min(version, copy?.version ?? 0);
-  return { version: since, value: null, state: copy?.state, untilMs: askedMs + trustMs, inForce: record.version };
+  const untilMs = isLasting(copy?.state, defined) ? askedMs + trustMs : -Infinity;
+  return { version: since, value: null, state: copy?.state, untilMs, inForce: record.version, turn: record.turn ?? 0 };
 }
 
 /** The present state also holds for the past since it was written. */
@@ -67,7 +74,7 @@ function holdsAt(trust: Trust, defined: DefinedIndex, { at, isDate }: Moment): b
 function heldTrust(router: Router, defined: DefinedIndex, moment: Moment): Trust | undefined {
   const { index } = defined;
   const stored = defined.family && knownStored(router, index.space);
-  const copy = stored && trustInRecord(stored, index);
+  const copy = stored && trustInRecord(stored, defined);
   if (copy !== undefined && router.nowMs() < copy.untilMs && holdsAt(copy, defined, moment)) return copy;
   if (defined.family !== undefined && moment.at === NEWEST) return undefined;
   const trust = trusted.get(moment.at === NEWEST ? router : moment)?.get(index);
@@ -77,19 +84,8 @@ function heldTrust(router: Router, defined: DefinedIndex, moment: Moment): Trust
 /** The result of `requireBuilt`, if that needs no request. */
 export function knownTrust(router: Router, defined: DefinedIndex, moment: Moment): Trust | undefined {
   const trust = heldTrust(router, defined, moment);
-  if (trust === undefined || !isCoverageKnown(router, defined, trust.state, moment)) return undefined;
-  if (!hasBuilds(defined, trust.state)) return trust;
-  return knowsRecordOf(router, defined, trust.state) &&
-    isBuildAdmitted(router, defined.space, { index: defined.index, state: trust.state }, defined.family)
-    ? trust
-    : undefined;
+  return trust !== undefined && isCoverageKnown(router, defined, trust.state, moment) ? trust : undefined;
 }
-
-const hasBuilds = ({ space }: DefinedIndex, state: unknown): state is BuiltState =>
-  space.versioning !== undefined && isBuiltState(state);
-
-const knowsRecordOf = (router: Router, { space }: DefinedIndex, { version }: BuiltState): boolean =>
-  (lastStored(router, space.name)?.record.version ?? 0) >= version;
 
 /** For a state that serves the definition. @throws (rejects with) DtpError `index-not-built` if the entries are another function's. */
 export async function requireAgreement(
@@ -97,12 +93,19 @@ export async function requireAgreement(
   defined: DefinedIndex,
   state: unknown,
   moment: Moment,
+  options: OperationOptions,
 ): Promise<void> {
   await requireCoverage(router, defined, state, moment);
-  if (!hasBuilds(defined, state)) return;
-  if (!knowsRecordOf(router, defined, state)) await recordFor(router, defined.space);
-  await requireBuild(router, defined.space, { index: defined.index, state }, defined.family);
+  if (isOfOtherBuild(state, defined)) await awaitComparison(router, defined, moment, options);
 }
+
+export const awaitComparison = (
+  router: Router,
+  defined: DefinedIndex,
+  moment: Moment,
+  options: OperationOptions,
+): Promise<Moment> =>
+  new BuildWait(router, defined.space.name, options, () => compareRows(router, defined, moment)).begin();
 
 /**
  * Call it before the first page of a lookup. It resolves to null if the index is not built, but the space is empty.
@@ -123,7 +126,7 @@ export async function requireBuilt(
     trust = await readState(router, defined, moment, options);
     if (!serves(trust.state, defined)) throw notBuilt(defined, trust.state, moment);
   }
-  await requireAgreement(router, defined, trust.state, moment);
+  await requireAgreement(router, defined, trust.state, moment, options);
   return trust;
 }
 
@@ -138,8 +141,9 @@ export async function requireBuiltForPage(
   { trust, moment }: { readonly trust: Trust | null; readonly moment: Moment },
   options: OperationOptions,
 ): Promise<void> {
+  const isOwn = trust !== null && !isOfOtherBuild(trust.state, defined);
   // This renews the trust. It is also right for a page whose timestamp lags behind a build that has just ended.
-  if (trust !== null && (await readTrust(router, defined, present, options))?.version === trust.version) return;
+  if (isOwn && (await readTrust(router, defined, present, options))?.version === trust.version) return;
   await requireBuilt(router, defined, moment, options);
 }
 
@@ -163,13 +167,14 @@ async function readState(
   const { index } = defined;
   const isPresent = moment.at === NEWEST;
   if (defined.family !== undefined && (isPresent || moment.staleMs === undefined)) {
-    const copy = trustInRecord(await readCopy(router, index.space, options), index);
+    const copy = trustInRecord(await readCopy(router, index.space, options), defined);
     if (isPresent || copy.inForce === 0 || holdsAt(copy, defined, moment)) return copy;
   }
   const untilMs = isPresent ? router.nowMs() + (index.isOfTable ? tableTrustMs : trustMs) : Infinity;
   const { version, value } = await readAt(router, encodeKey(index.stateKey), moment, options);
   const trust = { version, value, state: decodeOf(index.stateKey, value), untilMs };
   if (!serves(trust.state, defined)) return trust;
+  if (!isLasting(trust.state, defined)) return { ...trust, untilMs: -Infinity };
   if (index.isOfTable) await defined.space.beforeTableLookup?.(router, index);
   const owner = isPresent ? router : moment;
   trusted.set(owner, (trusted.get(owner) ?? new WeakMap<Index, Trust>()).set(index, trust));

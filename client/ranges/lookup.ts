@@ -163,7 +163,7 @@ export function lookupSource(
     const local = isLocal() ? await entries.next(limit) : null;
     const localTrust = local && (await readTrust(router, lookup, entries.moment, calls));
     if (local !== null && localTrust !== null) {
-      await requireAgreement(router, lookup, localTrust.state, entries.moment);
+      await requireAgreement(router, lookup, localTrust.state, entries.moment, calls);
       confirmedAt = local.at;
       return local;
     }

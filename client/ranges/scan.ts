@@ -7,12 +7,15 @@ import type { EncodedKey } from '../keys/keys.ts';
 import type { SpaceDefinition } from '../keys/space.ts';
 import type { OperationOptions } from '../options.ts';
 import { limits } from '../wire/limits.ts';
+import { addNames } from '../wire/messages/fields.ts';
 import { each } from '../wire/messages/flat.ts';
+import { Tag } from '../wire/messages/messages.ts';
 import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
-import { RangeFlag } from '../wire/messages/range-messages.ts';
+import { RangeFlag, type Watch } from '../wire/messages/range-messages.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import { keyBehind, keyRange } from '../wire/placement/key-range.ts';
 import { withFixedExpiry } from '../wire/values/expiry.ts';
+import { rowsOutside } from './gap.ts';
 import { present, type Moment } from './instant.ts';
 import { asking } from './page-call.ts';
 import { Pager, restOf } from './pages.ts';
@@ -103,6 +106,30 @@ export async function* scan(
       next = pager.isDone ? null : read();
       next?.catch(() => {}); // The caller may stop before it asks for that page.
       if (page.rows.length > 0) yield page;
+    }
+  }
+}
+
+/** The keys that were written or deleted between two timestamps, which may be in either order. It needs feature level 6. */
+export async function* changedKeys(
+  router: Router,
+  selectors: readonly Scanned[],
+  a: Moment,
+  b: Moment,
+): AsyncGenerator<EncodedKey[], void> {
+  const upTo = Math.max(a.at, b.at);
+  for (const { range, gap } of selectors.map((selector) => selectionOf(selector, router.view.partitions))) {
+    const bounds = [range.from, range.to, range.first, range.end] as const;
+    let [since, resume]: [Version, EncodedKey | null] = [Math.min(a.at, b.at), null];
+    const compose = (request: number, ms: number, epoch: number): Watch =>
+      addNames<Watch>([Tag.watch, request, ms, epoch, ...bounds, since, resume, RangeFlag.keysOnly, a.line], { upTo });
+    while (since < upTo) {
+      const page = await asking(
+        router,
+        {},
+      )({ route: { partition: range.first, detour: null }, isWatch: true, compose });
+      yield [...each<[EncodedKey, Version, Cell]>(unpackRows(rowsOutside(page.rows, gap)), 3)].map(([key]) => key);
+      [since, resume] = [page.at, page.next];
     }
   }
 }

@@ -1,7 +1,8 @@
 /** Compares a versioned definition with the record of its space, and makes the record that puts it into force. */
-import type { MigrationProgress, RecordedIndex, SourceHashes, SpaceRecord } from '../formats/space-record.ts';
+import type { MigrationProgress, RecordedIndex, SpaceRecord } from '../formats/space-record.ts';
 import { inspect } from '../inspect.ts';
-import { combinedSource, isEditedSource, isKeptSource } from '../keys/identity/function-source.ts';
+import { hasBuild, inAllProcesses } from '../keys/identity/build.ts';
+import { isEditedSource, isKeptSource } from '../keys/identity/function-source.ts';
 import type { Index } from '../keys/indexes.ts';
 import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../keys/space.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -28,32 +29,51 @@ export const oldestRowOf = (record: SpaceRecord): number => historyOf(record).ol
 function recordedIndexesOf({ indexes }: SpaceDefinition): RecordedIndex[] {
   return indexes
     .filter(({ isOfTable }) => !isOfTable)
-    .map(({ name, isUnique, isGlobal, fingerprint, source }) => ({
+    .map(({ name, isUnique, isGlobal, fingerprint, source, build }) => ({
       name,
       unique: isUnique,
       ...(isGlobal && { global: true }),
       fingerprint,
       source,
+      builds: [build],
     }));
 }
 
-/** Identifies a build. */
-export const sourceOfIndexes = (indexes: readonly Pick<Index, 'name' | 'source'>[]): SourceHashes =>
-  combinedSource([...indexes].sort((a, b) => (a.name < b.name ? -1 : 1)).map(({ source }) => source));
+/** A build that drops out takes turns with the others. */
+const sameBuildsMax = 16;
 
-/** The record that puts the definition's version into force. */
-export function inForce(space: SpaceDefinition, current: SpaceRecord, migration: MigrationProgress): SpaceRecord {
+/** Gives the turn to a build, and to those that are stated to be the same. */
+export function withWriter(index: RecordedIndex, build: string, stated: readonly string[] = []): RecordedIndex {
+  const same = [...new Set([...stated, ...(index.same ?? [])])].slice(0, sameBuildsMax);
+  return { ...index, same, builds: hasBuild(same, build) ? same : [build] };
+}
+
+export const withoutWriter = (index: RecordedIndex): RecordedIndex =>
+  index.builds.length === 0 ? index : { ...index, builds: [], former: index.builds };
+
+/** The record that puts the definition's version into force. `keepsIndexes` does not count for the `rebuilt` indexes. */
+export function inForce(
+  space: SpaceDefinition,
+  current: SpaceRecord,
+  migration: MigrationProgress,
+  rebuilt: readonly string[] = [],
+): SpaceRecord {
   requireOwnName(space, current);
   const { functions, oldestRow } = historyOf(current);
   const all = [...new Set([...functions, ...(space.versioning?.functions ?? [])])].sort((a, b) => a - b);
   const details: History = { functions: all, oldestRow };
   const { version } = schemaVersionFor(space);
-  const indexes = recordedIndexesOf(space);
+  const indexes = recordedIndexesOf(space).map((index) => {
+    const [build, old] = [index.builds[0] as string, current.indexes.find(({ name }) => name === index.name)];
+    const same = hasBuild(old?.same, build) ? (old?.same ?? []) : [];
+    const isNamed = space.versioning?.namesIndex(index.name, current.version) === true && !rebuilt.includes(index.name);
+    return withWriter({ ...index, same }, build, isNamed ? [build, ...(old?.builds ?? [])].map(inAllProcesses) : []);
+  });
   const record = {
     ...current,
     version,
     indexes,
-    builds: indexes.length === 0 ? [] : [{ source: sourceOfIndexes(indexes), isCurrent: true }],
+    turn: undefined,
     migration,
     details,
     ...(space.tenant && { isOfTenant: true }),
@@ -64,7 +84,10 @@ export function inForce(space: SpaceDefinition, current: SpaceRecord, migration:
 /** The record of a space in which no row is older than the version in force. */
 export function finished(record: SpaceRecord): SpaceRecord {
   const details: History = { ...historyOf(record), oldestRow: record.version };
-  return { ...record, migration: null, details };
+  const ended = { ...record, migration: null, details };
+  if (record.turn === undefined) return ended;
+  // Several builds have written, and none has been compared with the new indexes.
+  return { ...ended, turn: record.turn + 1, isChangingTurn: false, indexes: record.indexes.map(withoutWriter) };
 }
 
 /** The versions whose migration functions the space has had, and the definition does not mention. */

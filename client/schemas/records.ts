@@ -46,7 +46,7 @@ export function knownRecord(router: Router, name: string): SpaceRecord | undefin
   return knownStored(router, name)?.record;
 }
 
-/** Also after a disconnection, for a caller that reads the record again beside its work. */
+/** Also after a disconnection, for a caller whose claim the nodes check. */
 export const lastStored = (router: Router, name: string): Stored | undefined =>
   knownSpaces.get(router)?.get(name)?.stored;
 

@@ -1,4 +1,5 @@
 /** The schema versions in force that a commit claims to obey. Nodes refuse a write to a versioned space without the right claim. */
+import { claimFor } from '../formats/space-record.ts';
 import { inspect } from '../inspect.ts';
 import type { Key } from '../keys/keys.ts';
 import { hasTableIndexes, spaceNameOf, spaceOf, tenantSpaceNameOf, type SpaceDefinition } from '../keys/space.ts';
@@ -11,6 +12,7 @@ export class SpaceClaims {
   #explicit: Set<string> | undefined;
   /** The spaces that are written with the indexes of their tables. */
   #tables: Set<string> | undefined;
+  #turns: Map<string, number> | undefined;
   #hasTenants = false;
 
   /** For the keys of a versioned definition. If the version changes during the attempt, the lower claim has the commit refused. */
@@ -36,6 +38,11 @@ export class SpaceClaims {
     (this.#explicit ??= new Set()).add(space);
   }
 
+  addTurn(space: string, turn: number): void {
+    this.#turns ??= new Map();
+    this.#turns.set(space, Math.min(turn, this.#turns.get(space) ?? turn));
+  }
+
   versionOf(space: string): number | undefined {
     return this.#versions.get(space);
   }
@@ -48,7 +55,7 @@ export class SpaceClaims {
     return this.#hasTenants ? tenantSpaceNameOf(key) : undefined;
   }
 
-  /** Flat: name, version. A claim covers its whole space, so one key without a version lowers it to 0. */
+  /** Flat: name, claim. A claim covers its whole space, so one key without a version lowers it to 0. */
   flatFor(changes: readonly { readonly changedAs: Key | undefined }[]): (string | number)[] {
     for (const { changedAs } of changes) {
       if (spaceOf(changedAs)?.versioning !== undefined) continue;
@@ -56,7 +63,7 @@ export class SpaceClaims {
         if (name !== undefined && this.#versions.has(name) && !this.isExplicit(name)) this.#versions.set(name, 0);
     }
     const flat: (string | number)[] = [];
-    for (const [name, version] of this.#versions) flat.push(name, version);
+    for (const [name, version] of this.#versions) flat.push(name, version && claimFor(version, this.#turns?.get(name)));
     return flat;
   }
 }

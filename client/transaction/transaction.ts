@@ -295,8 +295,9 @@ export class Transaction {
   }
 
   /** For layers: the commit claims this version in force, also for plain keys. A refusal ends the transaction. @internal */
-  claim(space: string, version: number): void {
+  claim(space: string, version: number, turn?: number): void {
     this.#footprint.claims.addExplicit(space, version);
+    if (turn !== undefined) this.#footprint.claims.addTurn(space, turn);
   }
 
   /** For layers: the commit claims this version in force for the keys of a versioned definition. @internal */

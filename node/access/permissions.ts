@@ -31,7 +31,6 @@ import {
   operationSubjects,
   ownsSpace,
   possiblePrefixesOf,
-  reportsOwnWrite,
   type KnownSpaces,
 } from './tenant-rights.ts';
 import { isTicketFor } from './tickets.ts';
@@ -102,8 +101,8 @@ export const permissions = {
       ? null
       : `use ${spaceInWords(space)}`,
   // A version in force binds every writer of the space.
-  [Tag.setSpace]: ([, , space, seen, record], { rights }, { spaceRules }) =>
-    ownsSpace(space, rights, spaceRules) || reportsOwnWrite({ space, seen, record }, rights, spaceRules)
+  [Tag.setSpace]: ([, , space], { rights }, { spaceRules }) =>
+    ownsSpace(space, rights, spaceRules)
       ? null
       : `change the schema version of ${spaceInWords(space)}: that needs write of its plain keys and of its families`,
   [Tag.restoreSpaces]: admin('restore the cluster'),

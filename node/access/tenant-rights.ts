@@ -1,8 +1,6 @@
 /** What follows from rights on a tenant, so that its role needs no prefix that other tenants share. */
 import { targetOf } from '../../client/formats/index-entry.ts';
-import { onlyReportsWrite } from '../../client/formats/space-builds.ts';
 import {
-  decodeSpaceRecord,
   indexStart,
   isIndexKey,
   prefixesOfSpace,
@@ -36,29 +34,6 @@ export function possiblePrefixesOf(space: SpaceId, known: KnownSpaces): Key[][] 
 export function ownsSpace(space: SpaceId, rights: Rights, known: KnownSpaces): boolean {
   const [prefixes = [], ofTenants] = possiblePrefixesOf(space, known);
   return (ofTenants !== undefined && known.isTenant(tenantIdOf(space)) ? ofTenants : prefixes).every(rights.mayWrite);
-}
-
-/** The writer of a part of a space tells other builds of its writes too. */
-export function reportsOwnWrite(
-  { space, seen, record }: { readonly space: SpaceId; readonly seen: number; readonly record: Value },
-  rights: Rights,
-  known: KnownSpaces,
-): boolean {
-  const rule = known.get(space);
-  if (rule?.record.builds === undefined || seen > rule.version) return false;
-  if (
-    !possiblePrefixesOf(space, known)
-      .flat()
-      .some((prefix) => rights.mayWriteSome(prefix))
-  )
-    return false;
-  // A change of an earlier record ends as a conflict, which the client repeats.
-  if (record === null || seen < rule.version) return true;
-  try {
-    return onlyReportsWrite(rule.record, decodeSpaceRecord(record));
-  } catch {
-    return false;
-  }
 }
 
 /** The state of an index says only which definition has built it. */

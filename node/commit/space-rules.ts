@@ -50,11 +50,14 @@ export type Stamps = number | readonly number[];
 
 type Writes = Pick<ParsedBody, 'writeKeys' | 'writeValues'> & Partial<Pick<ParsedBody, 'ranges'>>;
 
-/** Above the stamps of all spaces. */
+/** Above the versions in a stamp. */
 const tenantStamp = 2 ** 33;
+/** No prepare is under way for this many turns, and the stamp stays a safe integer. */
+const turnsInStamp = 2 ** 18;
 const noKeys: readonly Key[] = [];
 
-export const stampOf = ({ version, newestRow, hasTableIndexes, isTenant }: SpaceRecord): number =>
+export const stampOf = ({ version, newestRow, hasTableIndexes, isTenant, turn = 0 }: SpaceRecord): number =>
+  (turn % turnsInStamp) * 2 * tenantStamp +
   (isTenant === true ? tenantStamp : 0) +
   ((hasTableIndexes === true ? schemaVersionMax + 1 : 0) + version) * (schemaVersionMax + 1) +
   newestRow;

@@ -198,8 +198,8 @@ export class ClientRanges {
         refuse: (refusal) => refused('overloaded', refusal[3]),
       });
     const at = namesOf(message)['upTo'] as Version;
-    // A continuous backup must not wait, and deletions of absent keys do it no harm.
-    if ((flags & RangeFlag.backup) !== 0 && Number.isSafeInteger(at) && at > since) {
+    // A continuous backup or a comparison must not wait, and deletions of absent keys do it no harm.
+    if (Number.isSafeInteger(at) && at > since) {
       const wanted = { range, at, since, resume, limit, withValues, isReverse: false, isNewest: false };
       const read = (): void => scans.read({ ...wanted, deadlineAtMs, done: (page) => done(page), failed });
       return scans.verify(at, range, deadlineAtMs, () => admit(read, failed), failed);

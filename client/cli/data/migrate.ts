@@ -18,6 +18,7 @@ import { machineReadable, type Terminal } from '../output/terminal.ts';
 
 interface Options extends ConnectionOptions, DefinitionsOptions {
   readonly dryRun?: boolean;
+  readonly sameIndexes?: boolean;
   readonly dropField?: readonly string[];
 }
 
@@ -47,6 +48,7 @@ export function registerMigrate(program: Command, terminal: Terminal): void {
       'a stored field that the schema lacks and that may be erased; repeatable',
       (field: string, fields: readonly string[] = []) => [...fields, field],
     )
+    .option('--same-indexes', 'state that the module and the last two builds that wrote have the same index functions')
     .addHelpText('after', examples);
   withConnectionOptions(command).action(async (given: string[], options: Options) => {
     const definitions = await definitionsOf(options);
@@ -84,11 +86,11 @@ async function migrateOne(
   options: Options,
   terminal: Terminal,
 ): Promise<boolean> {
-  const { dryRun = false, json = false, dropField: dropFields } = options;
+  const { dryRun = false, json = false, dropField: dropFields, sameIndexes } = options;
   const onProgress = ({ phase, rows }: MigrateProgress): void => {
     if (!json) terminal.passing(`${name}: ${phase}, ${rowsText(rows)}`);
   };
-  const result = await db.migrate(space, { dryRun, dropFields, onProgress }).catch((error: unknown) => {
+  const result = await db.migrate(space, { dryRun, dropFields, sameIndexes, onProgress }).catch((error: unknown) => {
     throw forCommand(name, error);
   });
   const check = dryRun ? (result as MigrationCheck) : undefined;

@@ -31,7 +31,9 @@ function syntaxOf(fn: unknown): Syntax {
 
 class Description {
   readonly code: unknown[] = [];
-  readonly literals: string[] = [];
+  /** With their positions in the code. */
+  readonly literals: [number, string][] = [];
+  /** Includes the literals, because a bundler can put a constant in the place of its name. */
   readonly captured: string[] = [];
   /** What depends on the machine, or on the release of the runtime. */
   readonly settings: unknown[] = [];
@@ -40,6 +42,10 @@ class Description {
   isPartial = false;
   readonly #seen = new Map<unknown, number>();
   #functions = 0;
+
+  get stable(): unknown[] {
+    return [this.code, this.hasState || this.isPartial ? this.literals : this.captured];
+  }
 
   add(value: unknown): void {
     if (this.captured.length > valuesMax) throw new RangeError('The function captures too many values.');
@@ -65,7 +71,8 @@ class Description {
       if (typeof token === 'string') this.code.push(token);
       else if ('value' in token) {
         this.code.push('literal');
-        this.literals.push(textOf(token.value));
+        this.literals.push([this.code.length, textOf(token.value)]);
+        this.captured.push(textOf(token.value));
       } else if (token.name === ownName) this.#follow(fn, token);
       else this.#variable(token, (scopes ??= scopesOf(fn) ?? []));
     }
@@ -95,7 +102,10 @@ class Description {
       if (isMethod && builtInNameOf(next) === undefined && (isNative(next) || syntaxOf(next).usesThis)) break;
       value = next;
     }
-    this.code.push(['captured', ...path.slice(steps)]);
+    this.code.push(
+      isObject(value) && !types.isRegExp(value) ? 'captured' : 'literal',
+      ...path.slice(steps).map((name) => `.${name}`),
+    );
     this.add(value);
   }
 
@@ -146,33 +156,19 @@ function describe(values: () => unknown): Description {
 
 export function sourceHashesOf(fn: unknown, schema?: unknown): SourceHashes {
   const { tokens, fields } = syntaxOf(fn);
-  const { code, literals, captured, settings, hasState, isPartial } = describe(() => fn);
+  const description = describe(() => fn);
+  const { code, literals, captured, settings, hasState, isPartial } = description;
   const conversions = describe(() => conversionsIn(schema, fields));
   const mayVary = hasState || isPartial;
   return {
     own: hashOf(tokens.map((each) => (typeof each === 'string' ? each : 'value' in each && textOf(each.value)))),
-    code: hashOf([code, mayVary]),
-    constants: hashOf([literals, mayVary || captured]),
-    state: hashOf([mayVary && captured, settings, conversions]),
+    code: hashOf([code, mayVary && literals.map(([position]) => position)]),
+    constants: hashOf(mayVary ? literals : captured),
+    state: hashOf([captured, settings, conversions.code, conversions.captured, conversions.settings]),
+    stable: hashOf([description.stable, conversions.stable]),
     ...((isPartial || conversions.isPartial) && { isPartial: true }),
   };
 }
-
-export function combinedSource(sources: readonly SourceHashes[]): SourceHashes {
-  const of = (part: keyof SourceHashes): string => hashOf(sources.map((each) => each[part]));
-  const isPartial = sources.some((each) => each.isPartial);
-  return {
-    own: of('own'),
-    code: of('code'),
-    constants: of('constants'),
-    state: of('state'),
-    ...(isPartial && { isPartial }),
-  };
-}
-
-/** Whether the functions are known to give every row the same values. */
-export const isSameSource = (a: SourceHashes, b: SourceHashes): boolean =>
-  !a.isPartial && !b.isPartial && a.code === b.code && a.constants === b.constants && a.state === b.state;
 
 /** No compiler changes only a constant, so the program was edited. */
 export const isEditedSource = (a: SourceHashes, b: SourceHashes): boolean =>

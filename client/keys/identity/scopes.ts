@@ -1,4 +1,5 @@
 /** Asks the runtime for the variables that a function captures. The inspector's session is within the process, and opens no port. */
+import { randomBytes } from 'node:crypto';
 import type * as Inspector from 'node:inspector';
 import Module from 'node:module';
 import type * as Vm from 'node:vm';
@@ -64,6 +65,15 @@ export function isStandardGlobal(name: string): boolean {
 
 /** Most of it differs between machines. */
 export const isEnvironment = (value: object): boolean => value === process.env;
+
+const tokens = new WeakMap<object, string>();
+
+/** Names an object among those of all processes. Only the equality of tokens matters, so a simulation replays with any. */
+export function tokenOf(value: unknown): string {
+  if (Object(value) !== value) return '';
+  if (!tokens.has(value as object)) tokens.set(value as object, randomBytes(6).toString('hex'));
+  return tokens.get(value as object) as string;
+}
 
 let builtIns: Map<unknown, string> | undefined;
 

@@ -1,5 +1,6 @@
 /** Reduces the source of a function to what compilers keep, and finds the variables that it takes from outside. */
 import { parse, type AnyNode, type Expression, type Function as FunctionNode } from 'acorn';
+import { childrenOf, isFunction, isNode, namesIn, normalFormOf } from './normal-form.ts';
 
 /** A variable and the properties that are read from it, as in `config.limits.age`. */
 export interface Reference {
@@ -10,19 +11,9 @@ export interface Reference {
 
 type Scope = ReadonlyMap<string, object>;
 
-const isNode = (value: unknown): value is AnyNode => typeof (value as AnyNode | null)?.type === 'string';
-const childrenOf = (node: AnyNode): AnyNode[] => Object.values(node).flat().filter(isNode);
-const isFunction = (node: AnyNode): node is AnyNode & FunctionNode => node.type.includes('Function');
 const opensScope = /^(?:BlockStatement|For\w*Statement|SwitchStatement|CatchClause)$/;
 const layout = new Set(['start', 'end', 'shorthand', 'method', 'kind']);
 const mutators = new Set(['set', 'add', 'push', 'unshift', 'splice', 'assign']);
-
-function namesIn(pattern: AnyNode | null | undefined): string[] {
-  if (!pattern) return [];
-  if (pattern.type === 'Identifier') return [pattern.name];
-  if (pattern.type === 'Property') return namesIn(pattern.value);
-  return pattern.type === 'AssignmentPattern' ? namesIn(pattern.left) : childrenOf(pattern).flatMap(namesIn);
-}
 
 /** The names that `var` declares in a function, or that other declarations do in a block. */
 function declaredIn(parent: AnyNode, isVar: boolean): string[] {
@@ -42,23 +33,13 @@ function nameOf(key: AnyNode, isComputed: boolean): string | undefined {
   return key.type === 'Identifier' && !isComputed ? key.name : undefined;
 }
 
-function constantOf(node: AnyNode): { value: unknown } | undefined {
-  if (node.type === 'Literal') return { value: node.value };
-  if (node.type === 'Identifier' && node.name === 'undefined') return { value: undefined };
-  if (node.type === 'TemplateElement') return { value: node.value.cooked };
-  if (node.type === 'TemplateLiteral' && node.expressions.length === 0) return { value: node.quasis[0]?.value.cooked };
-  if (node.type !== 'UnaryExpression' || node.argument.type !== 'Literal') return undefined;
-  if (node.operator === 'void') return { value: undefined };
-  return node.operator === '!' ? { value: !node.argument.value } : undefined;
-}
-
 /** Undefined for native and bound functions. */
 function parsed(source: string): AnyNode | undefined {
   const first = (node: AnyNode): AnyNode | undefined =>
     isFunction(node) || node.type === 'ClassExpression' ? node : childrenOf(node).map(first).find(Boolean);
   for (const text of [`(${source})`, `({${source}})`]) {
     try {
-      return first(parse(text, { ecmaVersion: 'latest' }));
+      return first(normalFormOf(parse(text, { ecmaVersion: 'latest' })));
     } catch {
       // A method parses only within an object.
     }
@@ -91,8 +72,8 @@ export class Syntax {
   }
 
   #visit(node: AnyNode, scope: Scope, isCalled = false): void {
-    const constant = constantOf(node);
-    if (constant !== undefined) return void this.tokens.push(constant);
+    if (node.type === 'Literal') return void this.tokens.push({ value: node.value });
+    if (node.type === 'TemplateElement') return void this.tokens.push({ value: node.value.cooked });
     if (isFunction(node)) return this.#function(node, scope);
     if (
       node.type === 'Identifier' ||
@@ -164,9 +145,8 @@ export class Syntax {
     if (node.type === 'FunctionDeclaration' && id) this.#visit(id, outer);
     for (const each of params) this.#visit(each, scope);
     if (isRoot) this.#noteArgument(params[0], scope);
-    const [first, second] = body.type === 'BlockStatement' ? body.body : [];
     this.tokens.push('body');
-    this.#visit(first?.type === 'ReturnStatement' && second === undefined ? (first.argument ?? body) : body, scope);
+    this.#visit(body, scope);
   }
 
   #noteArgument(pattern: AnyNode | undefined, scope: Scope): void {

@@ -1,13 +1,15 @@
 /** Updates the indexes of the rows that a transaction changes, just before its commit. */
 import { isDeepStrictEqual } from 'node:util';
+import type { SpaceRecord } from '../../formats/space-record.ts';
 import { globalEntryOf } from '../../formats/tenant-keys.ts';
-import { otherFormOf, type IndexEntry, type TenantFamily } from '../../keys/indexes.ts';
+import { otherFormOf, type IndexEntry } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { warnOfFunction } from '../../ranges/index-warnings.ts';
 import { routerOf } from '../../router-of.ts';
-import { isBuildAdmitted, requireBuild } from '../../schemas/builds/build-check.ts';
+import { knownTurn, takeTurn } from '../versions/turns.ts';
+import { BuildWait, withinAttempt } from '../../schemas/builds/wait.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
@@ -55,6 +57,18 @@ export function rowsChangedBy(tx: Transaction): ReadonlyMap<EncodedKey, Key> {
 /** The coordinator checks the holder of a global entry. */
 const needsHolder = ([, { index, isGlobal }]: [EncodedKey, IndexEntry]): boolean => index.isUnique && isGlobal !== true;
 
+export function awaitTurn(
+  db: Handle<unknown>,
+  tx: Transaction,
+  space: SpaceDefinition,
+  inForce: number,
+): Promise<SpaceRecord> {
+  const wait = new BuildWait(routerOf(db), space.name, withinAttempt(tx), () => takeTurn(db, space, inForce));
+  return wait.begin().catch((error: unknown) => {
+    throw beforeWrite(space, error);
+  });
+}
+
 async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedRows): Promise<void> {
   const claims = new Claims();
   const inserts = new Inserts(routerOf(db), tx);
@@ -67,12 +81,12 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
       const indexes = admission?.indexes ?? space.indexes;
       if (indexes.length === 0) return undefined;
       const value = await tx.pendingValue(key);
-      const family = space.tenant && (key[0] as TenantFamily);
       // A deletion hides no row, and it is the way to remove a duplicate before a repair.
-      if (admission !== undefined && value !== null && !isBuildAdmitted(routerOf(db), space, 'write', family))
-        await requireBuild(routerOf(db), space, 'write', family).catch((error: unknown) => {
-          throw beforeWrite(space, error);
-        });
+      if (admission !== undefined && admission.claim > 0 && value !== null) {
+        const record =
+          knownTurn(routerOf(db), space, admission.claim) ?? (await awaitTurn(db, tx, space, admission.claim));
+        tx.footprint.claims.addTurn(space.name, record.turn ?? 0);
+      }
       const oversized: DtpError[] = [];
       const entries = entriesOf(space, row, value, indexes, oversized);
       for (const index of indexes) warnOfFunction(routerOf(db), index);

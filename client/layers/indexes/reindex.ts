@@ -13,7 +13,7 @@ import { forgetPlainWrites, forgetUse, noteUse } from '../../ranges/index-warnin
 import { present } from '../../ranges/instant.ts';
 import { entriesOfIndex, entriesOfIndexes, rowsOfSpace, scan } from '../../ranges/scan.ts';
 import { routerOf } from '../../router-of.ts';
-import { reportWrite } from '../../schemas/builds/build-check.ts';
+import { inTurn, takeTurn } from '../versions/turns.ts';
 import { requireCompatible } from '../../schemas/compatibility.ts';
 import { readRecord } from '../../schemas/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
@@ -71,6 +71,7 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
 
   const router = routerOf(db);
   const claim = writes ? await claimOf(router, space, drop, calls) : undefined;
+  const repairTurn = claim === undefined ? undefined : await turnOfRepair(db, space, claim);
   const counts = { rows: 0, rewritten: 0, added: 0, removed: 0 };
   const reindexed = (): Reindexed => ({ rows: counts.rows, added: counts.added, removed: counts.removed });
   const job: Job = {
@@ -82,13 +83,13 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
     stepsAtOnce: 1,
     renewsUpTo: -1,
     plan: (row) => entriesPlan(space, row),
-    transaction: (step) =>
-      db.transaction(async (tx) => {
-        if (claim === undefined) return step(tx);
-        await reportWrite(router, space);
-        tx.claim(space.name, claim);
+    transaction: (step) => {
+      if (claim !== undefined && repairTurn === undefined) return inTurn(db, space, calls, step);
+      return db.transaction((tx) => {
+        if (claim !== undefined) tx.claim(space.name, claim, repairTurn);
         return step(tx);
-      }, calls),
+      }, calls);
+    },
     counts,
     afterStep: () => onProgress?.(reindexed()),
   };
@@ -133,6 +134,7 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
       forgetUse(router, space.name, index.name);
       noteUse(router, index);
     }
+    if (claim !== undefined) await takeTurn(db, space, claim, 'confirm');
     return reindexed();
   };
   return reportingProgress(steps, () => ({
@@ -140,6 +142,17 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
     summary: `reindex checked ${counts.rows} rows, added ${counts.added} entries and removed ${counts.removed}`,
     counts: { ...reindexed() },
   }));
+}
+
+/** Undefined if this build may write. One that differs from the entries repairs them in a turn in which nobody else writes. */
+async function turnOfRepair(db: Handle, space: SpaceDefinition, inForce: number): Promise<number | undefined> {
+  try {
+    await takeTurn(db, space, inForce);
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof DtpError) || error.code !== 'space-outdated' || !('key' in error.details)) throw error;
+    return (await takeTurn(db, space, inForce, 'repair')).turn;
+  }
 }
 
 async function markBuilt(tx: Transaction, defined: DefinedIndex): Promise<void> {

@@ -2,10 +2,9 @@
  * Lookups in a transaction. The attempt's own entries are written only at its commit, so they are computed here and
  * merged with the committed ones.
  */
-import type { Router } from '../../connection/routing.ts';
 import { rowKeyAt } from '../../formats/index-entry.ts';
 import { spaceIdOf } from '../../formats/space-record.ts';
-import { serves } from '../../keys/index-states.ts';
+import { isOfOtherBuild, serves, type BuiltState } from '../../keys/index-states.ts';
 import { hasOwnForm } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey, type EncodedKey } from '../../keys/keys.ts';
@@ -13,6 +12,7 @@ import { spaceOf, type LookupDefinition } from '../../keys/space.ts';
 import { refuseUnknown } from '../../options.ts';
 import { AttemptRows } from '../../ranges/attempt-lists.ts';
 import {
+  awaitComparison,
   isStillTrusted,
   isVersioned,
   knownTrust,
@@ -24,22 +24,27 @@ import { checkLookup } from '../../ranges/index-warnings.ts';
 import { lookupPageRows, missingEntryOf, mustMatch, rowOfEntry, type Target } from '../../ranges/lookup.ts';
 import type { Stored } from '../../ranges/point-read.ts';
 import { flagsOf, rowOptionNames, type Row, type RowOptions, type Rows } from '../../ranges/rows.ts';
+import { rowsOfSpace, selectionOf } from '../../ranges/scan.ts';
 import type { Selector } from '../../ranges/selector.ts';
+import { routerOf } from '../../router-of.ts';
+import { withinAttempt } from '../../schemas/builds/wait.ts';
+import type { Listed } from '../../transaction/footprint.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { instantAt } from '../../wire/instants.ts';
 import { packRows, type RowReader } from '../../wire/messages/packed-rows.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { NEWEST } from '../../wire/messages/range-messages.ts';
+import type { Handle } from '../handle.ts';
 import { validateLookup } from '../tenants/lookup-validation.ts';
 import { entriesOf } from './entries.ts';
 import { attemptsLeftMin } from './inserts.ts';
-import { rowsChangedBy } from './maintenance.ts';
+import { awaitTurn, rowsChangedBy } from './maintenance.ts';
 
 type Found = [entry: EncodedKey, target: Target];
 type Pointer = [entry: EncodedKey, row: EncodedKey | null, version: Version];
 
 export function lookUp(
-  router: Router,
+  db: Handle<unknown>,
   tx: Transaction,
   lookup: LookupDefinition,
   selector: Selector,
@@ -49,7 +54,7 @@ export function lookUp(
   flagsOf(options);
   const { reverse = false, pageSize = lookupPageRows, limit = pageSize } = options;
   const comesBefore = (a: EncodedKey, b: EncodedKey): boolean => (reverse ? a > b : a < b);
-  const attempt = tx.attempt();
+  const [router, attempt] = [routerOf(db), tx.attempt()];
   // A rerun asks a majority, because a lagging replica may be why the attempt lost.
   const mayBeStale = attempt.number === 1 && attempt.attemptsLeft >= attemptsLeftMin;
   // `onInvalid` would get a skipped row twice.
@@ -75,16 +80,19 @@ export function lookUp(
   const read = (key: EncodedKey): Promise<Stored> => tx.committedValue(decodeParts(key));
   let trust: Trust | null = null;
   // Creating and aborting the signal is expensive, so this is called only if a request is needed.
-  const trustNow = (): Promise<Trust | null> => requireBuilt(router, lookup, tx.moment, { signal: attempt.signal });
+  const trustNow = (): Promise<Trust | null> => requireBuilt(router, lookup, tx.moment, withinAttempt(tx));
   const confirm = async (): Promise<void> => {
     // The commit validates the listed entries, so it notices a drop that starts after this.
     if (!isStillTrusted(router, trust)) trust = await trustNow();
+    if (tx.moment.at === NEWEST && isOfOtherBuild(trust?.state, lookup))
+      return validateRows(db, tx, lookup, trust?.state);
     if (lookup.family !== undefined) return validateLookup(router, tx, lookup, trust);
     if (trust === null || tx.moment.at !== NEWEST || !isVersioned(lookup, trust)) return;
     // A later version can write rows without touching these entries, so the commit validates the state too.
     if (attempt.number === 1) tx.footprint.offer([encodeKey(lookup.index.stateKey), trust.version, trust.value]);
     const state = await tx.get(lookup.index.stateKey);
     if (!serves(state, lookup)) throw notBuilt(lookup, state, tx.moment);
+    if (isOfOtherBuild(state, lookup)) await validateRows(db, tx, lookup, state);
   };
 
   const page = async (count: number): Promise<Found[]> => {
@@ -136,6 +144,31 @@ export function lookUp(
     },
     { ...options, pageSize },
   );
+}
+
+/** By attempt, which may have only so many ranges. */
+const validatedRanges = new WeakMap<object, Map<EncodedKey, Listed>>();
+
+/** Another build can write a matching row without touching the listed entries, so the commit validates all rows. */
+async function validateRows(
+  db: Handle<unknown>,
+  tx: Transaction,
+  lookup: LookupDefinition,
+  state: unknown,
+): Promise<void> {
+  const [router, { space, family }, { version }] = [routerOf(db), lookup, state as BuiltState];
+  // That conflicts with every write, unlike a lookup in this build's own turn. The lookup is right without the turn too.
+  if (tx.attempt().number > 2 && (space.versioning?.version ?? 0) >= version)
+    await awaitTurn(db, tx, space, version).catch(() => {});
+  const { at } = await awaitComparison(router, lookup, tx.moment, withinAttempt(tx));
+  const ranges = validatedRanges.get(tx.attempt()) ?? new Map<EncodedKey, Listed>();
+  validatedRanges.set(tx.attempt(), ranges);
+  for (const rows of rowsOfSpace(space, family)) {
+    const { range } = selectionOf(rows, router.view.partitions);
+    const listed = ranges.get(range.from) ?? Object.assign(tx.footprint.list(range), { to: range.to, at });
+    listed.at = Math.min(listed.at, at);
+    ranges.set(range.from, listed);
+  }
 }
 
 /** The entries in the lookup's range that the attempt's changes so far will add. */

@@ -2,7 +2,14 @@
  * Discarded writes were computed from the definitions and index entries of their time. In a space with a version in force, they are
  * made only if that leaves its indexes complete and its unique values unique.
  */
-import { spaceIdOf, spaceIdOfKey, spaceNameOfId, tableKeyOf, type SpaceId } from '../../formats/space-record.ts';
+import {
+  compareClaim,
+  spaceIdOf,
+  spaceIdOfKey,
+  spaceNameOfId,
+  tableKeyOf,
+  type SpaceId,
+} from '../../formats/space-record.ts';
 import type { Router } from '../../connection/routing.ts';
 import { tenantSpaceIdOf } from '../../formats/tenant-keys.ts';
 import { each } from '../../wire/messages/flat.ts';
@@ -42,7 +49,8 @@ export async function checkSpaces(
     const isTable = record.hasTableIndexes === true;
     const seen = isTable ? await versionOf(tableKeyOf(id)) : 0;
     const breaksIndex = changed.has(id) && (isTable || record.indexes.length > 0);
-    if (claimed.get(name) !== record.version || seen > discardedAt || breaksIndex) findings.outdated.add(id);
+    if (compareClaim(claimed.get(name) ?? 0, record) !== 0 || seen > discardedAt || breaksIndex)
+      findings.outdated.add(id);
     else if (isTable) findings.reads.push({ key: tableKeyOf(id), seen });
   }
   return findings;

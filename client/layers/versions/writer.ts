@@ -1,5 +1,6 @@
 /** A handle's state for its writes to a space. The space's name is the key, because a program may redefine the space for each call. */
 import type { Router } from '../../connection/routing.ts';
+import type { SpaceRecord } from '../../formats/space-record.ts';
 import type { Index } from '../../keys/indexes.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
@@ -45,6 +46,8 @@ export class SpaceWriter {
   mayReadRows = true;
   mayReadIndexes = true;
   readonly repeated = new Map<EncodedKey, Set<RepeatedWrite>>();
+  /** For turns.ts. */
+  readonly turnChanges = new Map<string, Promise<SpaceRecord>>();
   readonly #router: Router;
   readonly #admissions = new WeakMap<SpaceDefinition, AdmissionState>();
   readonly #warned = new Set<string>();

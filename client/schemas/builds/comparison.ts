@@ -1,122 +1,207 @@
-/** Looks for a row whose stored entries are not those that a definition gives it. */
+/** Finds out whether an index has the entries that this build gives all rows, at one timestamp (docs/how-features-work.md). */
 import type { Router } from '../../connection/routing.ts';
-import type { SpaceRecord } from '../../formats/space-record.ts';
 import { tenantMark } from '../../formats/tenant-keys.ts';
-import { mayServe, type DefinedIndex } from '../../keys/index-states.ts';
-import { rowKeyIn, type Index, type TenantFamily } from '../../keys/indexes.ts';
+import { inspect } from '../../inspect.ts';
+import { listsBuild, serves, type DefinedIndex } from '../../keys/index-states.ts';
+import { rowKeyIn } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey, type EncodedKey } from '../../keys/keys.ts';
-import { inSpace, type SpaceDefinition } from '../../keys/space.ts';
+import { inSpace } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
-import type { OperationOptions } from '../../options.ts';
+import { HistoryHold, requestHold } from '../../ranges/history-hold.ts';
 import { firstMissedOf } from '../../ranges/index-coverage.ts';
-import { present } from '../../ranges/instant.ts';
+import type { Moment } from '../../ranges/instant.ts';
 import { asking } from '../../ranges/page-call.ts';
 import { Pager } from '../../ranges/pages.ts';
 import { readAt } from '../../ranges/point-read.ts';
 import { readMany } from '../../ranges/read-many.ts';
-import { entriesOfIndexes, rowsOfSpace, scan, type Scanned, type ScannedPage } from '../../ranges/scan.ts';
-import { wallMsOf } from '../../wire/instants.ts';
-import { keyBehind, keyRange } from '../../wire/placement/key-range.ts';
+import {
+  changedKeys,
+  entriesOfIndexes,
+  rowsOfSpace,
+  scan,
+  selectionOf,
+  type Scanned,
+  type StoredRow,
+} from '../../ranges/scan.ts';
+import { DtpError } from '../../wire/errors.ts';
+import { RangeFlag } from '../../wire/messages/range-messages.ts';
 import { hasExpiry } from '../../wire/values/expiry.ts';
 
-export interface Difference {
-  readonly index: Index;
-  readonly row: EncodedKey;
-  /** Compares only its page again, so that a failing call stays cheap. */
-  readonly persists: () => Promise<boolean>;
-}
+/** `entry` is set if the row has an entry too many, which other builds would miss after a write by this one. */
+type Difference = { readonly row: EncodedKey; readonly entry?: EncodedKey } | undefined;
 
-export interface Extent {
-  readonly family?: TenantFamily | undefined;
-  /** Gets the number of rows and entries so far. The comparison ends if it gives false. */
-  readonly afterPage?: (count: number) => boolean | Promise<boolean>;
-  /** Also looks for entries that the definition would not write, and that other builds would miss after its writes. */
-  readonly withEntries: boolean;
-  readonly calls?: OperationOptions;
-}
+/** Beyond either limit, all rows are compared again. */
+const earlierStatesMax = 8;
+const rememberedMax = 100_000;
 
-type Outcome = Difference | 'equal' | 'unfinished';
-type Finder = typeof firstMissedOf;
+export const statementAdvice =
+  'If the builds have the same index functions, state that once: call db.migrate(space, { sameIndexes: true }) in this build, ' +
+  'as a user with rights on the whole space. In a higher version, name the indexes in keepsIndexes.';
 
-async function firstSurplusOf(
-  router: Router,
-  { space, index }: DefinedIndex,
-  { rows: entries, moment }: ScannedPage,
-  calls: OperationOptions,
-): Promise<EncodedKey | undefined> {
-  const pointers = entries.flatMap(({ key, value }) => {
-    // An entry can outlast its expired row, whose key may be in use again.
-    const row = hasExpiry(value) ? null : rowKeyIn(index, key, decodeOf(index.stateKey, value));
-    return row === null ? [] : { entry: key, row };
-  });
-  const rows = await readMany(router, asking(router, calls), [...new Set(pointers.map(({ row }) => row))], moment);
-  return pointers.find(({ entry, row }) => {
-    const value = rows.get(row)?.value ?? null;
-    try {
-      return value !== null && !index.entriesOf(row, decodeOf(inSpace(space, decodeParts(row)), value)).has(entry);
-    } catch {
-      // The entries of a row that the definition cannot read are not known.
-      return false;
-    }
-  })?.row;
-}
+class Comparison {
+  readonly #router: Router;
+  readonly #defined: DefinedIndex;
+  readonly #rows: Scanned[];
+  readonly #entries: Scanned[];
+  #agreed: Moment | undefined;
+  #difference: Difference;
+  #running: Promise<Difference> | undefined;
 
-export async function firstDifference(
-  router: Router,
-  space: SpaceDefinition,
-  indexes: readonly Index[],
-  { family, afterPage = () => true, withEntries, calls = {} }: Extent,
-): Promise<Outcome> {
-  let count = 0;
-  const search = async (
-    keys: Scanned[],
-    some: readonly Index[],
-    find: Finder,
-    goesOn = afterPage,
-    start?: EncodedKey,
-  ): Promise<Outcome> => {
-    let after = start;
-    for await (const page of scan(router, keys, calls, { after })) {
-      for (const index of some) {
-        const row = await find(router, { space, index, family }, page, calls);
-        if (row === undefined) continue;
-        const persists = async (): Promise<boolean> =>
-          typeof (await search(keys, [index], find, () => false, after)) === 'object';
-        return { index, row, persists };
-      }
-      if (!(await goesOn((count += page.rows.length)))) return 'unfinished';
-      after = page.rows.at(-1)?.key;
-    }
-    return 'equal';
-  };
-  let outcome = indexes.length === 0 ? 'equal' : await search(rowsOfSpace(space, family), indexes, firstMissedOf);
-  for (const index of withEntries ? indexes : []) {
-    const local = family && [[family, tenantMark, space.tenant?.space as string, index.name]];
-    if (outcome === 'equal')
-      outcome = await search(local ?? entriesOfIndexes(space, [index.name]), [index], firstSurplusOf);
+  constructor(router: Router, { space, index, family }: DefinedIndex) {
+    this.#router = router;
+    this.#defined = { space, index, family };
+    this.#rows = rowsOfSpace(space, family);
+    this.#entries = family
+      ? [[family, tenantMark, space.tenant?.space as string, index.name]]
+      : entriesOfIndexes(space, [index.name]);
   }
-  return outcome;
+
+  async at(wanted: Moment): Promise<[Moment, Difference]> {
+    const moment = await this.#timestampOf(wanted);
+    // After the comparison that is under way, little is left to compare.
+    if (this.#running !== undefined) await this.#running;
+    const running = this.#compare(moment);
+    if (this.#running !== undefined) return [moment, await running];
+    return [moment, await (this.#running = running.finally(() => (this.#running = undefined)))];
+  }
+
+  /** A page of the present covers all decided writes in its range, and waits for held keys. */
+  async #timestampOf(wanted: Moment): Promise<Moment> {
+    const [router, moment] = [this.#router, { ...wanted, staleMs: undefined }];
+    const pages = [...this.#rows, ...this.#entries].map((keys) => {
+      const { range } = selectionOf(keys, router.view.partitions);
+      return new Pager(router, asking(router, {}), { range, moment, flags: RangeFlag.keysOnly }).next(1);
+    });
+    const { at, line } = (await Promise.all(pages)).reduce((a, b) => (a.at > b.at ? a : b));
+    return { at, line };
+  }
+
+  async #compare(moment: Moment): Promise<Difference> {
+    if (this.#agreed?.line !== moment.line) this.#agreed = undefined;
+    // The last difference comes first, so that a failing call stays cheap.
+    let found = await this.#again(this.#difference, moment);
+    try {
+      const since = found ? undefined : await this.#lastAgreement(moment);
+      found ??= await (since === undefined ? this.#inAll(moment) : this.#inChanges(since, moment));
+    } catch (error) {
+      if (!(error instanceof DtpError) || error.code !== 'history-gone') throw error;
+      found = await this.#inAll(moment);
+    }
+    if (found === undefined && moment.at > (this.#agreed?.at ?? -1)) this.#agreed = moment;
+    return (this.#difference = found);
+  }
+
+  /** The build has also agreed whenever the state listed it. That key lies outside a tenant's replica group. */
+  async #lastAgreement({ at, line }: Moment): Promise<Moment | undefined> {
+    const { index, family } = this.#defined;
+    for (let i = 0; family === undefined && i < earlierStatesMax && at > (this.#agreed?.at ?? 0); i++) {
+      const { version, value } = await readAt(this.#router, encodeKey(index.stateKey), { at, line }, {});
+      const state = decodeOf(index.stateKey, value);
+      if (listsBuild(state, index) && serves(state, this.#defined)) return { at, line };
+      at = version - 1;
+    }
+    return this.#agreed;
+  }
+
+  async #again(known: Difference, moment: Moment): Promise<Difference> {
+    if (known?.entry !== undefined) return this.#surplus(await this.#read([known.entry], moment), moment);
+    return known && this.#missed(await this.#read([known.row], moment), moment);
+  }
+
+  async #inAll(moment: Moment): Promise<Difference> {
+    const router = this.#router;
+    const hold = this.#defined.family
+      ? undefined
+      : new HistoryHold(router, await requestHold(router, asking(router, {}), moment));
+    try {
+      for (const keys of [this.#rows, this.#entries])
+        for await (const { rows } of scan(router, keys, {}, { moment })) {
+          const found = await (keys === this.#rows ? this.#missed(rows, moment) : this.#surplus(rows, moment));
+          if (found !== undefined) return found;
+        }
+      return undefined;
+    } finally {
+      hold?.release();
+    }
+  }
+
+  /** A row can lack an entry only if it has changed, or if an entry has that pointed to it. `agreed` may be the later timestamp. */
+  async #inChanges(agreed: Moment, moment: Moment): Promise<Difference> {
+    for (const keys of [this.#rows, this.#entries])
+      for await (const changed of changedKeys(this.#router, keys, agreed, moment)) {
+        const rows =
+          keys === this.#rows ? changed : this.#pointers(await this.#read(changed, agreed)).map(({ row }) => row);
+        const found = await this.#missed(await this.#read(rows, moment), moment);
+        if (found !== undefined) return found;
+      }
+    return undefined;
+  }
+
+  async #missed(rows: readonly StoredRow[], moment: Moment): Promise<Difference> {
+    const row = await firstMissedOf(this.#router, this.#defined, { rows, moment }, {}, 0);
+    return row === undefined ? undefined : { row };
+  }
+
+  async #surplus(entries: readonly StoredRow[], moment: Moment): Promise<Difference> {
+    const { space, index } = this.#defined;
+    // An entry can outlast its expired row, whose key may be in use again.
+    const pointers = this.#pointers(entries.filter(({ value }) => !hasExpiry(value)));
+    const keys = pointers.map(({ row }) => row);
+    const rows = await readMany(this.#router, asking(this.#router, {}), keys, moment);
+    return pointers.find(({ entry, row }) => {
+      const value = rows.get(row)?.value ?? null;
+      try {
+        return value !== null && !index.entriesOf(row, decodeOf(inSpace(space, decodeParts(row)), value)).has(entry);
+      } catch {
+        // The entries of a row that the definition cannot read are not known.
+        return false;
+      }
+    });
+  }
+
+  #pointers(entries: readonly StoredRow[]): { entry: EncodedKey; row: EncodedKey }[] {
+    const { index } = this.#defined;
+    return entries.flatMap(({ key, value }) => {
+      const row = rowKeyIn(index, key, decodeOf(index.stateKey, value));
+      return row === null ? [] : { entry: key, row };
+    });
+  }
+
+  async #read(keys: readonly EncodedKey[], moment: Moment): Promise<StoredRow[]> {
+    const found = await readMany(this.#router, asking(this.#router, {}), keys, moment);
+    return [...found].map(([key, { version, value }]) => ({ key, version, value: value as Uint8Array }));
+  }
 }
 
-/** Leaves out the indexes that a migration is rebuilding, or has changed for a later version. Their lookups reject anyway. */
-export async function openIndexes(
-  router: Router,
-  space: SpaceDefinition,
-  indexes: readonly Index[],
-  record: SpaceRecord,
-): Promise<Index[]> {
-  const stateOf = async ({ name, stateKey }: Index): Promise<unknown> =>
-    space.tenant === undefined
-      ? decodeOf(stateKey, (await readAt(router, encodeKey(stateKey), present, {})).value)
-      : record.states?.find((each) => each.name === name)?.state;
-  const states = await Promise.all(indexes.map(stateOf));
-  return indexes.filter((index, i) => mayServe(states[i], { space, index }));
-}
+const comparisons = new WeakMap<Router, Map<string, Comparison>>();
 
-/** The clocks of two clients may differ by any amount. */
-export async function clusterTimeMs(router: Router, { stateKey }: Index): Promise<number> {
-  const key = encodeKey(stateKey);
-  const range = keyRange(key, keyBehind(key), router.view.partitions);
-  return wallMsOf((await new Pager(router, asking(router, {}), { range, moment: present, flags: 0 }).next(1)).at);
+/** Resolves to the timestamp of the comparison. @throws (rejects with) DtpError `index-not-built`, with `key` if a row differs. */
+export async function compareRows(router: Router, defined: DefinedIndex, moment: Moment): Promise<Moment> {
+  const { space, index, family } = defined;
+  const known = comparisons.get(router) ?? new Map<string, Comparison>();
+  // A program may call `space()` again for each request.
+  const name = JSON.stringify([
+    space.name,
+    space.versioning?.version,
+    index.name,
+    index.build,
+    family && encodeKey([family]),
+  ]);
+  const comparison = known.get(name) ?? new Comparison(router, defined);
+  if (known.size === rememberedMax) known.clear();
+  comparisons.set(router, known.set(name, comparison));
+  const refusal = (problem: string, advice: string, more = {}): DtpError => {
+    const message = `Another build of its function has written the ${index.label}, and ${problem}. ${advice}`;
+    return new DtpError('index-not-built', message, { space: space.name, index: index.name, advice, ...more });
+  };
+  const [compared, difference] = await comparison.at(moment).catch((error: unknown) => {
+    const isDenied = error instanceof DtpError && error.code === 'not-allowed';
+    throw isDenied ? refusal('this user may not read all rows to compare them', statementAdvice) : error;
+  });
+  if (difference === undefined) return compared;
+  const key = decodeParts(difference.row);
+  const advice =
+    'Raise the version, and run db.migrate(space). Or stop the programs with the other function, and run db.reindex(space).';
+  throw refusal(`gave the row ${inspect(key)} other values`, advice, { key });
 }

@@ -8,7 +8,7 @@ import { checkOptions, flagOf, invalid } from '../../options.ts';
 import { reportingProgress } from '../../partial-work.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { buildCheckOf } from '../builds/build-check.ts';
+import { takeTurn } from '../../layers/versions/turns.ts';
 import { requireCompatible } from '../compatibility.ts';
 import { readRecord } from '../records.ts';
 import { RowCheck } from './check-rows.ts';
@@ -20,6 +20,7 @@ import type { Migrated, MigrateOptions } from './types.ts';
 const optionNames: Record<keyof MigrateOptions, true> = {
   dryRun: true,
   dropFields: true,
+  sameIndexes: true,
   onProgress: true,
   timeoutMs: true,
   signal: true,
@@ -29,8 +30,9 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
   const defined = typeof given?.all === 'function' ? spaceOf(given.all()) : undefined;
   if (defined === undefined) throw invalid('space', 'a space', given);
   checkOptions(options, optionNames, 'the options of migrate');
-  const { dryRun, dropFields = [], onProgress, ...calls } = options;
+  const { dryRun, dropFields = [], sameIndexes, onProgress, ...calls } = options;
   const isDryRun = flagOf('dryRun', dryRun);
+  const purpose = flagOf('sameIndexes', sameIndexes) ? 'state' : 'confirm';
   if (onProgress !== undefined && typeof onProgress !== 'function')
     throw invalid('onProgress', 'a function', onProgress);
   if (!Array.isArray(dropFields) || !dropFields.every((field) => typeof field === 'string'))
@@ -43,7 +45,7 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
   const record = await readRecord(routerOf(db), defined.name, calls);
   requireCompatible(defined, record);
   if (!isDryRun && (await isMigrated(db, defined, record, calls))) {
-    await buildCheckOf(routerOf(db), defined, record).confirm(calls);
+    await takeTurn(db, defined, record.version, purpose, calls);
     return { version: record.version, rows: 0, rewritten: 0, built: [], dropped: [] };
   }
   const target = await targetOf(db, defined, calls);
@@ -58,7 +60,7 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
     async () => {
       const migrated = await migration.run();
       // Another build may have done some of the work.
-      await buildCheckOf(routerOf(db), defined, await readRecord(routerOf(db), defined.name, calls)).confirm(calls);
+      await takeTurn(db, defined, migrated.version, purpose, calls);
       return migrated;
     },
     () => ({

@@ -41,10 +41,10 @@ import { routerOf } from '../../router-of.ts';
 import type { Transaction, VersionedValue } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { RangeFlag } from '../../wire/messages/range-messages.ts';
-import { reportWrite } from '../builds/build-check.ts';
+import { inTurn } from '../../layers/versions/turns.ts';
 import { finished, inForce, requireCompatible } from '../compatibility.ts';
 import { droppedFieldError, refusalOf, RowCheck } from './check-rows.ts';
-import { progressKeyOf, type Progress } from './progress.ts';
+import { progressKeyOf, type Progress } from '../../layers/versions/migration-progress.ts';
 import type { Migrated, MigrateProgress } from './types.ts';
 import { changeRecord, readRecord } from '../records.ts';
 import { acceptedAs, fieldNameOf, planOf } from './row-plans.ts';
@@ -66,6 +66,8 @@ export interface MigrationOptions {
   readonly onProgress: ((progress: MigrateProgress) => void) | undefined;
 }
 
+/** A step in turn gets the record of that turn. */
+type Step<R> = (tx: Transaction, record?: SpaceRecord) => Promise<R>;
 type StoredProgress = VersionedValue<Progress> | undefined;
 
 /** How often the check looks for another process that is further, and how often the status is updated. */
@@ -198,7 +200,7 @@ export class Migration {
     // The process that has begun may have stopped before the readers of tenants could see its states.
     await this.#awaitReaders(mayBeTrusted || (space.tenant !== undefined && begun !== undefined));
     const raised = (current: SpaceRecord): SpaceRecord | undefined =>
-      current.version === record.version ? inForce(space, current, statusAtStart) : undefined;
+      current.version === record.version ? inForce(space, current, statusAtStart, built) : undefined;
     await changeRecord(this.#router, space.name, raised, calls);
   }
 
@@ -274,9 +276,14 @@ export class Migration {
         rows.filter(({ version }) => version <= at).map((entry) => ({ entry })),
       );
     });
-    await this.#advance({ ...progress, phase: 'dropping', after: null }, async (tx) => {
+    await this.#advance({ ...progress, phase: 'dropping', after: null }, async (tx, record) => {
       const states = await statesIn(tx, space.name);
-      for (const index of this.#indexes) tx.set(index.stateKey, builtState({ space, index }, states.get(index.name)));
+      // After a change of turn, the entries are those of several builds.
+      const written = record?.turn === undefined ? record?.indexes : undefined;
+      for (const index of this.#indexes) {
+        const builds = written?.find(({ name }) => name === index.name)?.builds;
+        tx.set(index.stateKey, builtState({ space, index }, states.get(index.name), builds));
+      }
     });
   }
 
@@ -327,15 +334,15 @@ export class Migration {
   }
 
   /** @throws (rejects with) Overtaken. */
-  async #advance(progress: Progress, also?: (tx: Transaction) => Promise<void>): Promise<void> {
+  async #advance(progress: Progress, also?: Step<void>): Promise<void> {
     let version = 0;
-    await this.#commit(this.#version, async (tx) => {
+    await this.#commit('in turn', async (tx, record) => {
       await this.#requireUnchanged(tx);
       tx.set(this.#key, progress);
       tx.attempt().afterOutcome(
         (outcome) => void (version = outcome.kind === 'committed' ? (outcome.version ?? 0) : 0),
       );
-      await also?.(tx);
+      await also?.(tx, record);
     });
     this.#stored = { value: (this.#progress = progress), version };
     if (progress.after !== null) await this.#updateStatus(progress);
@@ -392,22 +399,24 @@ export class Migration {
       stepsAtOnce: 6,
       renewsUpTo: this.#progress?.inForceAt?.at ?? -1,
       plan: (row) => this.#plan(row),
-      transaction: (step) => this.#commit(this.#version, step),
+      transaction: (step) => this.#commit('in turn', step),
       counts,
       afterStep: () => onProgress?.({ phase, rows: counts.rows, rewritten: counts.rewritten }),
     };
   }
 
-  async #commit<R>(claimed: number, step: (tx: Transaction) => Promise<R>): Promise<R> {
+  async #commit<R>(claim: number | 'in turn', step: Step<R>): Promise<R> {
     const { name } = this.#space;
     const { calls } = this.#options;
-    // Another build may have begun the migration.
-    if (claimed === this.#version) await reportWrite(this.#router, this.#space);
+    const claimed = claim === 'in turn' ? this.#version : claim;
+    const work: Step<R> = async (tx, record) => {
+      tx.claim(name, claimed);
+      return (await Promise.all([step(tx, record), this.#requireSameTable(tx)]))[0];
+    };
     try {
-      const result = await this.#db.transaction(async (tx) => {
-        tx.claim(name, claimed);
-        return (await Promise.all([step(tx), this.#requireSameTable(tx)]))[0];
-      }, calls);
+      const result = await (claim === 'in turn'
+        ? inTurn(this.#db, this.#space, calls, work)
+        : this.#db.transaction((tx) => work(tx), calls));
       this.hasChanged = true;
       return result;
     } catch (error) {

@@ -1,7 +1,14 @@
 /** Reads and changes the states of all indexes of a space. */
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { featureFamily } from '../../keys/feature-keys.ts';
-import { isBuiltState, isClosedState, isConfirmed, serves, type ClosedState } from '../../keys/index-states.ts';
+import {
+  isBuiltState,
+  isClosedState,
+  isConfirmed,
+  isOfOtherBuild,
+  serves,
+  type ClosedState,
+} from '../../keys/index-states.ts';
 import { stateKeyOf } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
@@ -47,8 +54,11 @@ export function closeToOlderVersions(tx: Transaction, space: SpaceDefinition, st
   let hasClosed = false;
   for (const index of space.indexes) {
     const state = states.get(index.name);
-    if (!isBuiltState(state) || serves(state, { space, index })) continue;
-    tx.set(index.stateKey, { ...state, since: schemaVersionFor(space).version });
+    if (!isBuiltState(state)) continue;
+    const [isServed, isOther] = [serves(state, { space, index }), isOfOtherBuild(state, { space, index })];
+    if (isServed && !isOther) continue;
+    const since = isServed ? state.since : schemaVersionFor(space).version;
+    tx.set(index.stateKey, { ...state, since, builds: isOther ? [] : state.builds });
     hasClosed = true;
   }
   return hasClosed;

@@ -8,6 +8,11 @@ export interface MigrateOptions extends OperationOptions {
   dryRun?: boolean | undefined;
   /** The stored fields that the schema lacks and that may be erased, such as `'fax'` or `'lines.*.note'`. Default: none. */
   dropFields?: readonly string[] | undefined;
+  /**
+   * States that this build has the same index functions as the last two that have written the space, so that they write together
+   * without comparisons. The statement is recorded if this build agrees with all rows. Default: false.
+   */
+  sameIndexes?: boolean | undefined;
   /** Called after each step, and once a second during the check that comes first. By default nothing is reported. */
   onProgress?: ((progress: MigrateProgress) => void) | undefined;
 }

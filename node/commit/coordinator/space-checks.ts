@@ -1,5 +1,6 @@
 /** Checks a client's commit against the rules of versioned spaces (../space-rules.ts), when it is the commit's turn. */
 import {
+  compareClaim,
   isIndexKey,
   spaceIdOfKey,
   spaceNameOfId,
@@ -120,8 +121,8 @@ export class SpaceChecks {
     for (const { from } of commit.body.ranges) {
       const rule = isLocalEntry(from) ? this.#options.spaceRules.ruleOf(from) : undefined;
       const claim = rule === undefined ? 0 : claimOf(commit, rule);
-      if (rule === undefined || claim === 0 || claim >= rule.record.version) continue;
-      const problem = `Schema version ${rule.record.version} of space "${rule.name}" was put into force after a lookup.`;
+      if (rule === undefined || claim === 0 || compareClaim(claim, rule.record) >= 0) continue;
+      const problem = `Another schema version or build of space "${rule.name}" was put into force after a lookup.`;
       this.#refuse(commit, problem, { space: rule.name, reason: 'lookup', key: familyOf(from) ?? from });
       return false;
     }
@@ -142,9 +143,9 @@ export class SpaceChecks {
   #admits(commit: PendingCommit, key: Key, rule?: SpaceRule, rowVersion?: number): boolean {
     const { spaceRecords, answers } = this.#options;
     const inForce = rule?.record.version ?? 0;
-    const claim = rule === undefined || inForce === 0 ? inForce : claimOf(commit, rule);
-    if (claim > inForce) answers.failed(commit, 'not-ready', 'this node does not know that schema version yet');
-    else if (claim < inForce) {
+    const lead = rule === undefined || inForce === 0 ? 0 : compareClaim(claimOf(commit, rule), rule.record);
+    if (lead > 0) answers.failed(commit, 'not-ready', 'this node does not know that schema version yet');
+    else if (lead < 0) {
       const { name } = rule as SpaceRule;
       const problem =
         `Schema version ${inForce} of space "${name}" is in force, so its ${isIndexKey(key) ? 'indexes' : 'rows'} ` +

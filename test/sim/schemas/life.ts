@@ -87,6 +87,22 @@ class Life {
       const outcome = await db.set(worker.keyOf(program, id), row, calls).catch((error: DtpError) => error.code);
       requireEqual('changed-helper', `a write of ${id}`, outcome, 'space-outdated');
     }
+    // The two builds differ only on this address, which no row has had so far.
+    const [first, second] = builds as [Process, Process];
+    const worker = random.pick(this.#workers);
+    const row = { stamp: 'last', email: 'last', amount: 1, status: 'open', meta: { note: '' }, tags: [] };
+    const write = ({ db, program }: Process, email: string): Promise<unknown> =>
+      db.set(worker.keyOf(program, worker.ids[0] as string), { ...row, email }, calls);
+    await write(first, 'last');
+    await write(second, 'nobody');
+    const codeOf = (call: Promise<unknown>): Promise<unknown> => call.catch((error: DtpError) => error.code);
+    const found = await codeOf(first.db.count(first.program.ticket.by['email']!.equals('nobody'), calls));
+    requireEqual(
+      'later-difference',
+      'a lookup and a write',
+      [found, await codeOf(write(first, 'last'))],
+      ['index-not-built', 'space-outdated'],
+    );
   }
 
   async #process(version: number): Promise<Process> {

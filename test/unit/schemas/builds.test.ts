@@ -2,9 +2,9 @@
 import { Session } from 'node:inspector';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { space, tenant } from '../../../client/index.ts';
+import { featurePrefix, space, tenant } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
-import { changeRecord, readRecord } from '../../../client/schemas/records.ts';
+import { readRecord } from '../../../client/schemas/records.ts';
 import { outdated, run, warningsOf } from './programs.ts';
 
 const notBuilt = { code: 'index-not-built' };
@@ -13,9 +13,8 @@ const reworded = (mail) => mail.trimStart().trimEnd();
 const withoutTag = (mail) => mail.trim().split('+')[0];
 const onlyUntagged = (mail) => (mail.includes('+') ? undefined : mail.trim());
 const optionsOf = (normalize, version = 1) => ({ version, by: { mail: (u) => normalize(u.mail) }, unique: ['mail'] });
-const inTenants = (normalize, more = {}) => tenant('org').space('user', { ...optionsOf(normalize), ...more });
-const currentOf = async (db, name) =>
-  (await readRecord(routerOf(db), name)).builds.map(({ isCurrent }) => isCurrent === true);
+const inTenants = (normalize) => tenant('org').space('user', optionsOf(normalize));
+const turnOf = async (db, name) => (await readRecord(routerOf(db), name)).turn;
 
 describe.each([
   ['user', (...given) => space('user', optionsOf(...given)), (user) => user],
@@ -38,44 +37,117 @@ describe.each([
       expect(await count(db, define(plain), 'bob+shop')).toBe(1);
     }));
 
-  it('rolls out another build without a failed call, which then starts without reading a row', () =>
+  it('lets two builds overlap without a failed call, in turns until they are stated to be the same', () =>
     run(async ({ db, cluster, sleep }) => {
       const [old, next, other] = [define(plain), define(reworded), await cluster.connect()];
-      const states = [];
-      for (let i = 0; i < 12; i++, await sleep(16_000)) {
-        if (i < 5) await set(db, old, `old${i}`);
-        await set(other, next, `new${i}`);
-        expect([await count(other, next, 'old0'), await count(db, old, `new${i}`)]).toEqual([1, 1]);
-        states.push((await currentOf(db, name)).sort());
-      }
-      expect(states[4]).toEqual([false, false]);
-      expect(states.at(-1)).toEqual([false, true]);
-      const [fresh, trim] = [await cluster.connect(), vi.spyOn(String.prototype, 'trimStart')];
-      onTestFinished(() => trim.mockRestore());
-      await fresh.migrate(next);
-      await set(fresh, next, 'last');
-      await sleep(100);
-      expect(trim.mock.contexts.filter((text) => /^(old|new|last)/.test(text))).toEqual(['last']);
+      const warnings = warningsOf(db);
+      const work = async (handle, user, prefix) => {
+        for (let i = 0; i < 6; i++, await sleep(600)) {
+          await handle.transaction(async (tx) => (await count(tx, user, prefix + i)) || set(tx, user, prefix + i));
+          expect([await count(other, next, prefix + i), await count(db, old, prefix + i)]).toEqual([1, 1]);
+        }
+      };
+      await set(db, old, 'ann');
+      await Promise.all([work(db, old, 'a'), work(other, next, 'b')]);
+      expect(warnings).toContainEqual(expect.stringContaining('sameIndexes'));
+      await other.migrate(next, { sameIndexes: true });
+      const turn = await turnOf(db, name);
+      await Promise.all([work(db, old, 'c'), work(other, next, 'd'), db.migrate(old, { sameIndexes: true })]);
+      expect(await turnOf(db, name)).toBe(turn);
     }));
 
-  it('finds a row on which two accepted builds differ, at a start and while running', () =>
+  it('compares only the changed rows when a build returns, and none in its own turn', () =>
+    run(async ({ db, cluster }) => {
+      const [old, next] = [define(reworded), define(plain)];
+      await set(db, old, 'row1');
+      await set(db, next, 'row2');
+      const trim = vi.spyOn(String.prototype, 'trimStart');
+      onTestFinished(() => trim.mockRestore());
+      for (const rows of [['row2'], []]) {
+        trim.mockClear();
+        await set(await cluster.connect(), old, 'last');
+        expect(trim.mock.contexts.filter((text) => text.startsWith('row'))).toEqual(rows);
+      }
+    }));
+
+  it('refuses a build as soon as another has written a row on which they differ, until a repair', () =>
     run(async ({ db, cluster, sleep }) => {
       const [old, next, other] = [define(plain), define(withoutTag), await cluster.connect()];
-      const first = await cluster.connect();
-      await set(first, old, 'ann');
-      for (let i = 0; i < 2; i++, await sleep(61_000)) await other.migrate(next);
-      expect(await currentOf(db, name)).toEqual([true, true]);
-      // The first write after a pause is the last of its process.
-      await set(first, old, 'bob+shop');
-      await first.close();
-      await expect(count(await cluster.connect(), next, 'bob')).rejects.toMatchObject(notBuilt);
-      for (let i = 0; i < 2; i++, await sleep(100)) await count(other, next, 'ann').catch(() => {});
+      await set(db, old, 'ann');
+      await set(other, next, 'cy');
+      const before = await other.snapshot();
+      let isWritten = false;
+      const writing = set(db, old, 'bob+shop').then(() => (isWritten = true));
+      for (let isLast = false; !isLast; await sleep(100)) {
+        isLast = isWritten;
+        const found = await count(other, next, 'bob').catch((error) => error.code);
+        expect(isLast ? [notBuilt.code] : [0, notBuilt.code]).toContain(found);
+      }
+      await writing;
       await expect(set(other, next, 'bob')).rejects.toMatchObject(outdated());
+      await expect(other.migrate(next, { sameIndexes: true })).rejects.toMatchObject(outdated());
+      const between = await other.snapshot();
 
       await other.reindex(next);
-      expect(await count(other, next, 'bob')).toBe(1);
-      await expect(count(await cluster.connect(), old, 'bob+shop')).rejects.toMatchObject(notBuilt);
+      expect([await count(other, next, 'bob'), await count(before, next, 'ann')]).toEqual([1, 1]);
+      await expect(count(between, next, 'bob')).rejects.toMatchObject(notBuilt);
+      await expect(count(db, old, 'bob+shop')).rejects.toMatchObject(notBuilt);
     }));
+
+  it('fences a writer that has not heard of the other build', () =>
+    run(async ({ db, cluster }) => {
+      await set(db, define(withoutTag), 'ann');
+      await set(await cluster.connect(), define(plain), 'bob+shop');
+      await expect(set(db, define(withoutTag), 'bob')).rejects.toMatchObject(outdated());
+    }));
+
+  it('compares what the former build writes just before the fence, and leaves it the turn', () =>
+    run(async ({ db, cluster, sleep }) => {
+      await set(db, define(plain), 'ann');
+      const taking = set(await cluster.connect(), define(withoutTag), 'bob').catch((error) => error);
+      await sleep(600);
+      await set(db, define(plain), 'bob+shop');
+      expect(await taking).toMatchObject(outdated());
+      const turn = await turnOf(db, name);
+      await db.migrate(define(plain));
+      expect(await turnOf(db, name)).toBe(turn);
+    }));
+
+  it.each([plain, withoutTag])('commits no lookup that another build has made incomplete meanwhile (%#)', (first) =>
+    run(async ({ db, cluster }) => {
+      const other = await cluster.connect();
+      await set(db, define(first), 'ann');
+      const counting = db.transaction(async (tx) => {
+        tx.set(['count'], await count(tx, define(withoutTag), 'bob'));
+        await set(other, define(plain), 'bob+shop');
+      });
+      await expect(counting).rejects.toMatchObject(notBuilt);
+    }),
+  );
+
+  it('names the remedy at the timeout, and finishes the change of turn', () =>
+    run(async ({ db, sleep }) => {
+      await set(db, define(plain), 'ann');
+      const write = () => db.set(at(define(reworded))(1), { mail: 'bob' }, { timeoutMs: 500 });
+      await expect(write()).rejects.toThrow('sameIndexes');
+      await sleep(2_000);
+      await write();
+    }));
+
+  it.each([1, 2])('goes on after a process has died in step %i of a change of turn', (step) =>
+    run(async ({ db, cluster, sleep }) => {
+      const [other, reader] = [await cluster.connect(), await cluster.connect()];
+      await set(db, define(plain), 'ann');
+      const transaction = other.transaction.bind(other);
+      let calls = 0;
+      other.transaction = (...given) => (++calls === step ? new Promise(() => {}) : transaction(...given));
+      void other.migrate(define(reworded));
+      await sleep(2_000);
+      expect(await turnOf(reader, name)).toBe(step);
+      for (const each of [plain, reworded]) await set(db, define(each), 'bob');
+      expect(await count(reader, define(plain), 'bob')).toBe(1);
+    }),
+  );
 
   it.each([
     ['keeps', plain],
@@ -117,22 +189,19 @@ describe.each([
   });
 });
 
-it('compares the rest of a large space in the background, so that no call times out', () =>
-  run(async ({ db, cluster, sleep }) => {
-    const [old, changed] = [plain, withoutTag].map((each) => space('user', optionsOf(each)));
-    await db.setMany(Array.from({ length: 1_001 }, (_, i) => [old(i), { mail: i < 1_000 ? `u${i}` : 'bob+shop' }]));
-    const other = await cluster.connect();
-    const warnings = warningsOf(other);
-    // Each row takes 3 ms.
-    const [router, split] = [routerOf(other), vi.spyOn(String.prototype, 'split')];
-    onTestFinished(() => split.mockRestore());
-    const nowMs = router.nowMs.bind(router);
-    router.nowMs = () => nowMs() + 3 * Math.min(1_000, split.mock.calls.length);
-    expect(await other.count(changed.by.mail.equals('u1'))).toBe(1);
-    expect(warnings).toEqual([expect.stringContaining('still being compared')]);
-    await sleep(1_000);
-    await expect(other.count(changed.by.mail.equals('u1'))).rejects.toMatchObject(notBuilt);
-  }));
+it('compares all rows when the history no longer has the changes', () =>
+  run(
+    async ({ db, sleep }) => {
+      const [old, changed] = [plain, withoutTag].map((each) => space('user', optionsOf(each)));
+      await db.set(changed(0), { mail: 'ann' });
+      await db.setMany(Array.from({ length: 1_001 }, (_, i) => [old(i), { mail: i < 1_000 ? `u${i}` : 'bob+shop' }]));
+      await sleep(20_000);
+      await expect(db.count(changed.by.mail.equals('u1'))).rejects.toMatchObject(notBuilt);
+      await db.delete(changed(1_000));
+      expect(await db.count(changed.by.mail.equals('u1'))).toBe(1);
+    },
+    { history: { windowMs: 2_000 } },
+  ));
 
 it('refuses lookups only in the indexes that differ', () =>
   run(async ({ db }) => {
@@ -146,7 +215,7 @@ it('refuses lookups only in the indexes that differ', () =>
   }));
 
 it('finds a later row that the schema of the version in force indexes otherwise than an older one', () =>
-  run(async ({ db, sleep }) => {
+  run(async ({ db }) => {
     const [v1, v2] = [z.string().toLowerCase(), z.string()].map((mail, i) =>
       space('user', z.object({ mail }), optionsOf(plain, i + 1)),
     );
@@ -154,31 +223,38 @@ it('finds a later row that the schema of the version in force indexes otherwise 
     await db.migrate(v2);
     expect(await db.count(v1.by.mail.equals('ann'))).toBe(1);
     await db.set(v2(2), { mail: 'Bob' });
-    await sleep(16_000);
-    await db.count(v1.by.mail.equals('ann')).catch(() => {});
-    await sleep(100);
     await expect(db.count(v1.by.mail.equals('bob'))).rejects.toMatchObject(notBuilt);
   }));
 
-it.each([[[]], [['mail']]])('a tenant’s role reports its writes, and cannot record a build (global: %j)', (global) => {
+it('lets a tenant’s role look up with another build, and write after the statement', () => {
   const rights = [tenant('org')('acme')];
   return run(
     async ({ db, cluster }) => {
-      const [ann, next] = [await cluster.connect({ user: 'ann' }), inTenants(reworded, { global })];
-      await db.set(inTenants(plain, { global }).in('bolt')(1), { mail: 'bob' });
-      const first = await ann.set(next.in('acme')(1), { mail: 'ann' }).then(() => 'written', String);
-      expect(first).toContain(global.length > 0 ? 'db.migrate(space) once in this build' : 'written');
-      await db.migrate(next);
+      const [ann, next] = [await cluster.connect({ user: 'ann' }), inTenants(reworded)];
+      for (const id of [1, 2]) {
+        await db.set(inTenants(plain).in('acme')(id), { mail: `u${id}` });
+        expect(await ann.count(next.in('acme').by.mail.range())).toBe(id);
+      }
+      await expect(ann.set(next.in('acme')(1), { mail: 'ann' })).rejects.toThrow('sameIndexes');
+      await db.migrate(next, { sameIndexes: true });
+      await db.set(inTenants(plain).in('bolt')(1), { mail: 'bob' });
       await ann.set(next.in('acme')(1), { mail: 'ann' });
-      expect(await ann.count(next.in('acme').by.mail.equals('ann'))).toBe(1);
-      expect(await currentOf(db, 'org/user')).not.toContain(true);
-      for (const change of [
-        (record) => ({ ...record, builds: record.builds.map((build) => ({ ...build, isCurrent: true })) }),
-        (record) => ({ ...record, builds: [] }),
-        (record) => ({ ...record, version: 2 }),
-      ])
-        await expect(changeRecord(routerOf(ann), 'org/user', change)).rejects.toMatchObject({ code: 'not-allowed' });
     },
     { roles: { acme: { read: rights, write: rights } }, users: { ann: ['acme'] } },
+  );
+});
+
+it('needs only the permissions of an index, and for lookups only to read', () => {
+  const read = [['user'], [['user']], featurePrefix('index', 'user')];
+  return run(
+    async ({ cluster }) => {
+      const [app, report] = [await cluster.connect({ user: 'app' }), await cluster.connect({ user: 'report' })];
+      const all = space('user', optionsOf(withoutTag)).by.mail.range();
+      for (const [i, each] of [plain, reworded].entries()) {
+        await app.set(space('user', optionsOf(each))(i), { mail: `u${i}` });
+        expect([await report.count(all), await report.transaction((tx) => tx.count(all))]).toEqual([i + 1, i + 1]);
+      }
+    },
+    { roles: { app: { read, write: read }, report: { read } }, users: { app: ['app'], report: ['report'] } },
   );
 });

@@ -4,10 +4,13 @@ import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { z as z3 } from 'zod/v3';
-import { isEditedSource, isSameSource, sourceHashesOf } from '../../../client/keys/identity/function-source.ts';
+import { buildNameOf } from '../../../client/keys/identity/build.ts';
+import { isEditedSource, sourceHashesOf } from '../../../client/keys/identity/function-source.ts';
 
 const of = (program, k = 1) =>
   sourceHashesOf(runInNewContext(`(createHash) => { ${program.replaceAll('K', k)}\n}`)(createHash));
+
+const buildOf = (program) => buildNameOf(of(program));
 
 it.each([
   ["return (user) => user.age > 1_000 && user.kind === 'a' // Why", 'return e=>e.age>1e3&&e.kind===`a`'],
@@ -18,7 +21,28 @@ it.each([
     'function tidy(s) { return s.trim(); } return (u) => tidy(u.a)',
     'const m={f:e=>e.trim(),x:1};return e=>(0,m.f)(e.a)',
   ],
-])('takes %s for the same source as %s', (written, built) => expect(of(written)).toEqual(of(built)));
+  ['return (u) => (u.gone ? undefined : true)', 'return e=>!e.gone||void 0'],
+  ['return (u) => { const s = []; if (u.a) { s.push(1); } return s; }', 'return e=>{let t=[];e.a&&t.push(1);return t}'],
+  ['return ({ tags, id }) => tags.map((id) => id) + id', 'return e=>e.tags.map(e=>e)+e.id'],
+  ['return (u) => { if (!u.a || u.b !== "x") { return; } return u.c; }', 'return e=>e.a&&"x"===e.b?e.c:void 0'],
+  ['return (u) => { const parts = u.a.split("@"); return parts[1]; }', 'return e=>e.a.split("@")[1]'],
+  [
+    'const day = 864e5; return (u) => typeof u.a === "number" && u.a / day',
+    'return e=>"number"==typeof e.a&&e.a/(24*36e5)',
+  ],
+])('takes %s for the same source as %s', (written, built) => expect(buildOf(written)).toEqual(buildOf(built)));
+
+it.each([
+  ['{ const a = u.pop(), b = u.pop(); return [b, a]; }', '[u.pop(), u.pop()]'],
+  ['{ const a = u.split(); return [a.pop(), a.pop()]; }', '[u.split().pop(), u.split().pop()]'],
+  ['{ const f = u.trim; return f(); }', 'u.trim()'],
+  ['{ if (u.a) { if (u.b) return 1; } return 2; }', 'u.a ? (u.b ? 1 : undefined) : 2'],
+  ['!(u.a < 1) ? 1 : 2', 'u.a >= 1 ? 1 : 2'],
+  ['(!u.a ?? u.b) ? 1 : 2', 'u.a && !u.b ? 2 : 1'],
+  ['"a" + u.a', 'u.a + "a"'],
+  ['1 < u.a', 'u.a < 1'],
+  ['u.a == 1', 'u.a === 1'],
+])('tells %s from %s', (a, b) => expect(buildOf(`return (u) => ${a}`)).not.toEqual(buildOf(`return (u) => ${b}`)));
 
 it.each([
   'const limit = K; return (u) => u.age > limit',
@@ -48,7 +72,7 @@ it.each([
   'let calls = K; return (u) => (calls++, u.a)',
 ])('takes another K for another build of %s', (program) => {
   const [a, b] = [of(program, 1), of(program, 2)];
-  expect([isSameSource(a, b), isEditedSource(a, b)]).toEqual([false, false]);
+  expect([a.state === b.state, isEditedSource(a, b), a.stable === b.stable]).toEqual([false, false, true]);
 });
 
 it.each([

@@ -98,7 +98,7 @@ it('renames a field in two deployments without a failed call', () =>
     ];
     const programs = schemas.map((schema, i) => {
       const field = i < 2 ? 'assignee' : 'owner';
-      const migrations = i < 2 ? {} : { 3: { keepsIndexes: ['person'] } };
+      const migrations = Object.fromEntries(upTo(i).map((n) => [n + 2, { keepsIndexes: ['person'] }]));
       return {
         field,
         ticket: space('ticket', schema, { version: i + 1, migrations, by: { person: (t) => t[field] } }),

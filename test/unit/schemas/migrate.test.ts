@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { featurePrefix, space, tableSpace } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { RepeatedHashes } from '../../../client/schemas/migration/duplicates.ts';
-import { progressKeyOf } from '../../../client/schemas/migration/progress.ts';
+import { progressKeyOf } from '../../../client/layers/versions/migration-progress.ts';
 import { readRecord } from '../../../client/schemas/records.ts';
 import { scenario, upTo } from '../queues/helpers.ts';
 import { apiOf, index } from '../tables/helpers.ts';

@@ -95,7 +95,7 @@ export const schemaBugs: readonly PlantedBug[] = [
   }),
   inModel('older-claim-accepted', 'Nodes accept a writer that obeys an earlier version than the one in force.', {
     module: checks,
-    find: '$claim < $inForce',
+    find: '$lead < 0',
     in: '#admits',
     replace: 'false',
   }),
@@ -122,8 +122,14 @@ export const schemaBugs: readonly PlantedBug[] = [
     { module: 'client/ranges/index-coverage.ts', find: '!isConfirmed($state, $defined)', replace: 'false' },
   ),
   inModel('other-build-trusted', 'A build with another helper writes without comparing the rows.', {
-    module: 'client/schemas/builds/build-check.ts',
-    find: 'this.$recorded?.isCurrent === true',
+    module: 'client/layers/versions/turns.ts',
+    in: '#compare',
+    find: "this.$purpose === 'repair'",
+    replace: 'true',
+  }),
+  inModel('former-build-not-fenced', 'Nodes accept the write of a build whose turn has ended.', {
+    module: 'client/formats/space-record.ts',
+    find: '$claim < turnUnit',
     replace: 'true',
   }),
   inModel('records-not-restored', 'A restore brings back the rows, but not the version in force.', {
