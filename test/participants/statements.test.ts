@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { showsTriggers } from '../../client/participants/mysql/reads.ts';
 import { transactionCommandIn } from '../../client/participants/postgres/statements.ts';
 
 it.each([
@@ -22,3 +23,15 @@ it.each([
   'select 1 /* /* */ ; commit */',
   'prepare plan as select 1',
 ])('allows %j', (text) => expect(transactionCommandIn(text)).toBeUndefined());
+
+it.each([
+  ['SELECT, TRIGGER, EVENT ON *.*', true],
+  ['ALL PRIVILEGES ON `my\\_shop`.*', true],
+  ['SELECT, INSERT ON `my_shop`.*', false],
+  ['TRIGGER ON `other`.*', false],
+  ['TRIGGER ON `my_shop`.`orders`', false],
+])('GRANT %s shows all triggers of a MySQL database: %s', (grant, expected) => {
+  expect(showsTriggers(['GRANT USAGE ON *.* TO `app`@`%`', `GRANT ${grant} TO \`app\`@\`%\``], 'my_shop')).toBe(
+    expected,
+  );
+});

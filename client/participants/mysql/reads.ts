@@ -106,3 +106,11 @@ export function selectDefinitions(names: string, hasWrites: boolean): string {
       FROM information_schema.REFERENTIAL_CONSTRAINTS ${where('CONSTRAINT_SCHEMA', 'REFERENCED_TABLE_NAME')}
       AND CONCAT(UPDATE_RULE, DELETE_RULE) RLIKE 'CASCADE|SET'`;
 }
+
+/** Whether these lines of MySQL's SHOW GRANTS give TRIGGER on the whole database. */
+export function showsTriggers(grants: readonly string[], database: string): boolean {
+  return grants.some((grant) => {
+    const [, scope] = /^GRANT .*\b(?:TRIGGER|ALL PRIVILEGES)\b.* ON (.+)\.\* TO /.exec(grant) ?? [];
+    return scope === '*' || scope?.slice(1, -1).replaceAll('\\', '') === database;
+  });
+}

@@ -9,6 +9,7 @@ import {
   selectDefinitions,
   selectRowsOf,
   selectTables,
+  showsTriggers,
   takesSnapshot,
   withoutComments,
   withLocks,
@@ -64,6 +65,7 @@ const loneRelease = /^(?:select|do)\s+release_lock\s*\((?:[^()]|\([^()]*\))*\)(?
 const needsCounter = new WeakSet<object>();
 /** By participant, the queries whose shared lock was followed by a deadlock in a write to their table. */
 const precedeWrites = new WeakMap<object, Set<string>>();
+const checkedForTriggers = new WeakSet<object>();
 const deadlock = 1213;
 const rememberedQueriesMax = 1_000;
 
@@ -269,8 +271,24 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     if (!this.#hasWork) await this.#branch.beginAgain((this.#isolation = level));
   }
 
-  definitions(names: readonly string[], purpose: 'overlap' | 'snapshot'): Promise<Definition[]> {
+  async definitions(names: readonly string[], purpose: 'overlap' | 'snapshot'): Promise<Definition[]> {
+    if (purpose === 'overlap' && !checkedForTriggers.has(this.owner)) await this.#warnOfHiddenTriggers();
     return rowsIn(this.#connection, selectDefinitions(this.#connection.escape(names), purpose === 'overlap'));
+  }
+
+  /** A refusal would also stop the programs that have no triggers. */
+  async #warnOfHiddenTriggers(): Promise<void> {
+    const [[version = '', database = ''] = []] = await rowsIn(this.#connection, 'SELECT VERSION(), DATABASE()');
+    // MariaDB lists a trigger for all who may write its table. A server that checks no privileges rejects SHOW GRANTS.
+    const grants = version.includes('MariaDB')
+      ? undefined
+      : await rowsIn(this.#connection, 'SHOW GRANTS').catch(() => undefined);
+    checkedForTriggers.add(this.owner);
+    if (grants === undefined || showsTriggers(grants.flat(), database)) return;
+    this.warn(
+      'MySQL may hide triggers from this user, so a query beside a nested transaction can see uncommitted rows that they write. ' +
+        'Grant the user TRIGGER on the database.',
+    );
   }
 
   /** A session can hold a named lock several times, but cannot list its locks. */
