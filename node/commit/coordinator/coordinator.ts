@@ -218,7 +218,6 @@ export class Coordinator {
     this.#patience.countedOk(coordination, nowMs);
     if (from !== coordination.path.partner) return;
     if (namesOf(message)['accepted'] === true) coordination.acceptedByPartner = fieldsOf(message).detail;
-    else this.#options.paths?.ignoredEndorsement(from);
   }
 
   /** An acceptor made our round-0 proposal durable. */
@@ -285,7 +284,6 @@ export class Coordinator {
 
   /** The peer can't vote any more on what it has not voted on. */
   peerDown(peer: string): void {
-    this.#options.paths?.peerDown(peer);
     for (const coordination of [...this.#coordinations.values()]) {
       const member = coordination.members.indexOf(peer);
       if (needsSpared(coordination, this.#options.outbox)) this.#enlist(coordination, coordination.spared);

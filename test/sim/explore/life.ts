@@ -88,7 +88,7 @@ function pathsOf({ partner }: Scope): NonNullable<CoordinatorOptions['paths']> {
     if (partner === null || !mayEndorse(coordination)) return allVotes;
     return { waitsForAll: false, partner: coordination.members.filter((member) => member !== coordination.id.node)[partner]! };
   };
-  return { choose, ignoredEndorsement() {}, peerDown() {} };
+  return { choose };
 }
 
 /** A ledger with its store, clock and view, as a restart makes them of a journal. */

@@ -10,13 +10,13 @@ import { majorityMs, type PeerRecords } from '../../../membership/peer-records.t
 import { allVotes, mayEndorse, type CommitPath, type Coordination } from '../coordination.ts';
 
 const majorityOfVotes: CommitPath = { waitsForAll: false, partner: null };
+/** Releases up to 0.3.0 ignore an endorsement. */
+const levelOfEndorsements = 4;
 
 export class CommitPaths {
   readonly #outbox: Pick<Outbox, 'isUp' | 'distances'>;
   readonly #alwaysEndorses: boolean;
   readonly #records: PeerRecords;
-  /** Replicas that ignored an endorsement in their current session, as releases up to 0.3.0 do. */
-  readonly #unsuitable = new Set<string>();
 
   constructor(outbox: Pick<Outbox, 'isUp' | 'distances'>, records: PeerRecords, alwaysEndorses = false) {
     this.#alwaysEndorses = alwaysEndorses;
@@ -47,20 +47,12 @@ export class CommitPaths {
     return twoRoundsMs < limitMs ? majorityOfVotes : allVotes;
   }
 
-  ignoredEndorsement(replica: string): void {
-    this.#unsuitable.add(replica);
-  }
-
-  /** It may return with another version. */
-  peerDown(peer: string): void {
-    this.#unsuitable.delete(peer);
-  }
-
   #partnerFor(coordination: Coordination): string | undefined {
     if (!mayEndorse(coordination)) return undefined;
     const { id, members, spared, startedAtMs } = coordination;
     return members
-      .filter((member) => member !== id.node && !spared.includes(member) && !this.#unsuitable.has(member))
+      .filter((member) => member !== id.node && !spared.includes(member))
+      .filter((member) => (this.#records.of(member).session?.peer.level ?? Infinity) >= levelOfEndorsements)
       .sort((a, b) => this.#usualMs(a, startedAtMs) - this.#usualMs(b, startedAtMs))[0];
   }
 

@@ -13,8 +13,6 @@ const regions = [0.1, 12, 65];
 
 class TimedBench extends Bench {
   number = 0;
-  /** A replica that ignores endorsements. */
-  old = '';
 
   constructor(replicas = 3) {
     super(
@@ -43,7 +41,7 @@ class TimedBench extends Bench {
     const votes = timesMs.map((ms, i) => ({ node: `n${i + 1}`, atMs: this.nowMs + ms + (i === 0 ? 0 : delayMs) }));
     for (const { node, atMs } of votes.filter((vote) => Number.isFinite(vote.atMs)).sort((a, b) => a.atMs - b.atMs)) {
       this.nowMs = atMs;
-      if (node === partner && node !== this.old) this.acceptingVote(node);
+      if (node === partner) this.acceptingVote(node);
       else this.vote(node, this.number, Vote.ok);
     }
     for (const { node } of votes) this.acknowledge(node, this.number);
@@ -92,10 +90,9 @@ describe('the choice of a path', () => {
 
   it('does not endorse to an old release until it reconnects', () => {
     const bench = new TimedBench();
-    bench.old = 'n2';
+    bench.records.of('n2').setSession({ peer: { level: 3 } });
     expect(bench.adapt(regions)).toBe('majority');
-    bench.old = '';
-    bench.coordinator.peerDown('n2');
+    bench.records.of('n2').setSession({ peer: { level: 4 } });
     expect(bench.adapt(regions)).toBe('n2');
   });
 
