@@ -1,6 +1,5 @@
 /** Which node a request goes to; and what all calls of one database handle share. */
 import { Cache } from '../transaction/cache.ts';
-import { AbortShare } from './abort-share.ts';
 import { CallTimers, type Watched } from './call-timers.ts';
 import { Connections } from './connections.ts';
 import { Opening } from './opening.ts';
@@ -39,7 +38,6 @@ export class Router {
   readonly settings: Settings;
   /** Told by nodes: where transactions on contended keys had better go. */
   readonly affinity = new KeyAffinity();
-  readonly pairAborts = new AbortShare();
   readonly cache: Cache;
   readonly retries: RetryBudget;
   readonly stats = { attempts: 0, retries: 0, lost: 0, resolved: 0 } satisfies ClientStats;

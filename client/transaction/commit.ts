@@ -72,7 +72,6 @@ export class Commit implements Exchange {
   /** Its coordinator was chosen for being near, and may send it on to where contended keys meet. */
   #isNearby = false;
   #wasRedirected = false;
-  #hasPairRoute = false;
   /** What was sent, and in which view: by this it is resolved. */
   #txn: TxnId | null = null;
   #epoch = 0;
@@ -121,9 +120,7 @@ export class Commit implements Exchange {
 
   #route(avoid: Peer | null): void {
     this.#timer = null;
-    const pairRoute = this.#pairRoute;
-    this.#hasPairRoute = pairRoute !== null;
-    const pair = this.#router.pairAborts.isHigh ? null : pairRoute;
+    const pair = this.#pairRoute;
     const home = pair?.partition ?? this.#order.partitions[0] as number;
     const orderKey = onlyKeyWritten(this.#order);
     const ofEarlierWrite = this.#failures === 0 && !this.#wasRedirected ? this.#router.peerWithWriteOf(orderKey) : null;
@@ -237,7 +234,6 @@ export class Commit implements Exchange {
     this.#peer = null;
     if (this.#stage === 'resolving' && (answer[0] === Tag.committed || answer[0] === Tag.aborted)) this.#router.stats.resolved++;
     if (answer[0] !== Tag.failed) this.#router.retries.succeeded();
-    if (answer[0] !== Tag.failed && this.#hasPairRoute) this.#router.pairAborts.record(answer[0] === Tag.aborted);
     switch (answer[0]) {
       case Tag.committed: {
         if (this.#router.holdsCommits) return;

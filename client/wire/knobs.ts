@@ -276,8 +276,6 @@ export const knobTable = {
   pairs: {
     /** Aborts are averaged over few commits, so that batches on two groups grow soon after contention has ended. */
     commits: [32, 16, 64],
-    /** With more aborts, such batches have one member, and commits do better in the queues of their home groups. */
-    contendedShare: [0.25, 0.1, 0.5],
     /** The fixed cost of a batch, relative to the cost of sending one member again. */
     relativeBatchCost: [0.25, 0.1, 1],
   },

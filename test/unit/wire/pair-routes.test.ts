@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { AbortShare } from '../../../client/connection/abort-share.ts';
 import { listOf } from '../../../client/wire/placement/full-view.ts';
 import { PairRoutes } from '../../../client/wire/placement/pair-routes.ts';
 import { Placement } from '../../../client/wire/placement/placement.ts';
@@ -32,17 +31,6 @@ it.each([4, 7, 12])('on %i nodes, a pair of groups has one route, through the re
 it.each([4, 5, 6, 7, 8, 9, 12, 16, 21, 48])('none of %i nodes gets more than one pair above its share', (size) => {
   const { pairs, pairsByNode } = chain(size);
   expect(Math.max(...pairsByNode.map(({ length }) => length))).toBeLessThanOrEqual(Math.ceil(pairs.length / size) + 1);
-});
-
-it('a client leaves these routes only while many of its commits abort', () => {
-  const aborts = new AbortShare();
-  const isHighAt = (oneIn: number) => {
-    for (let i = 1; i <= 60; i++) aborts.record(i % oneIn === 0);
-    return aborts.isHigh;
-  };
-  expect(isHighAt(10)).toBe(false);
-  expect(isHighAt(2)).toBe(true);
-  expect(isHighAt(10)).toBe(false);
 });
 
 it('each of 48 coordinators needs fewer than 20 replicas', () => {
