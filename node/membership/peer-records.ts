@@ -25,8 +25,6 @@ export class PeerRecord implements PeerFacts {
   usualRoundTripMs = Number.POSITIVE_INFINITY;
   /** From this node's prepare to the member's vote. */
   votes = new VoteTimes();
-  /** From this node's vote to the member's decision. */
-  readonly decisions = new VoteTimes();
   lagMs = 0;
   acknowledgedAtMs = 0;
   silenceMs = 0;

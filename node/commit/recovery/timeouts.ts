@@ -23,12 +23,6 @@ export class Timeouts {
     this.#options = options;
   }
 
-  /** The coordinator has decided a transaction that this node has held since that time. */
-  decided(coordinator: string, sinceMs: number): void {
-    const nowMs = this.#options.nowMs();
-    this.#options.records.of(coordinator).decisions.add(nowMs - sinceMs, nowMs);
-  }
-
   /** The least time to wait for a majority of each group. */
   forMajorities(groups: readonly Group[]): number {
     return Math.max(0, ...groups.map((group) => stretched(majorityMs(group, (member) => this.#answerMs(member)))));
@@ -36,8 +30,7 @@ export class Timeouts {
 
   /** The least time to wait for the decision of a connected coordinator. */
   forCoordinator(node: string, groups: readonly Group[]): number {
-    const decisionMs = this.#options.records.of(node).decisions.longestMs(this.#options.nowMs());
-    return Math.max(stretched(Math.max(decisionMs, this.#answerMs(node))), this.forMajorities(groups));
+    return Math.max(stretched(this.#answerMs(node)), this.forMajorities(groups));
   }
 
   #answerMs(member: string): number {

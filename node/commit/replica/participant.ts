@@ -55,7 +55,6 @@ export interface ParticipantOptions {
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
   readonly levels?: Level;
-  readonly timeouts?: { decided(coordinator: string, sinceMs: number): void };
 }
 
 export class Participant {
@@ -73,7 +72,6 @@ export class Participant {
   readonly #trace: TraceRecorder | undefined;
   readonly #pacer: ParticipantOptions['pacer'];
   readonly #levels: Level | undefined;
-  readonly #timeouts: ParticipantOptions['timeouts'];
   /** By transaction, the bodies of the prepares that wait for room. An outcome may overtake its prepare. */
   readonly #waitingBodies = new Map<string, Uint8Array>();
   /** Acknowledgements of outcomes that wait for the journal, by the coordinator's incarnation. */
@@ -105,7 +103,6 @@ export class Participant {
     this.#trace = trace;
     this.#pacer = pacer;
     this.#levels = options.levels;
-    this.#timeouts = options.timeouts;
   }
 
   /** `told`: which losses of data the coordinator had told of when this arrived. */
@@ -233,8 +230,6 @@ export class Participant {
     } else {
       const values = known?.body ?? body ?? (decision === ABORT ? null : this.#waitingBodies.get(formatTxnId(id)) ?? null);
       if (values === null && decision !== ABORT) return this.#askForWrites(from, id);
-      // A recovered transaction has waited for a timeout, so its time would raise the next one.
-      if (from === node && known?.promised.round === 0) this.#timeouts?.decided(from, known.sinceMs);
       // With a vote the journal has the values already, in whatever segment: an undecided record is carried along.
       const journalled = known !== undefined && known.timestamp !== 0;
       this.#ledger.enter([Kind.outcome, node, incarnation, number, decision, journalled ? null : values]);

@@ -28,8 +28,6 @@ it('stretches timeouts for a slow majority or coordinator, and only while they a
   const groups = [{ members: all, majority: 2 }];
   expect(timeouts.forMajorities(groups)).toBe(0);
   expect(timeouts.forCoordinator('n3', groups)).toBe(8_000);
-  timeouts.decided('n2', -500);
-  expect(timeouts.forCoordinator('n2', groups)).toBe(2_000);
   records.of('n2').votes.add(1_000, nowMs);
   expect(timeouts.forMajorities(groups)).toBe(4_000);
   nowMs = 3_000;
