@@ -199,7 +199,7 @@ export class SendWindow {
     this.#window.steadyMs = lowMs;
     // Heartbeats pass the node's queue, so a longer delay than theirs is no latency of the link.
     this.#window.latencyMsMax = Math.max(session.unansweredMs, session.lastRoundTripMs);
-    this.#window.advance(this.#runningMs, clock.wallMs(), this.#isFull);
+    this.#window.advance(this.#runningMs, this.#isFull);
   }
 
   /** A clock that stops while this process stalls, because sending less would not shorten that delay. */

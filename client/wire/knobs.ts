@@ -170,14 +170,12 @@ export const knobTable = {
     smallCost: [2_048, 1_024, 4_096],
     /** Faster growth would overshoot the capacity by seconds of work. */
     gainMax: [4, 2, 6],
-    /** A full window drains this rarely, because each drain leaves the bottleneck idle. */
-    periodMs: [4_000, 2_000, 8_000],
+    /** Sooner after congestion, a jump in the delay is probably its next wave. */
+    calmAfterMs: [4_000, 2_000, 8_000],
     /** With group commit, a request waits for so many earlier flushes although capacity is left. */
     earlierFlushes: [2, 1, 3],
     /** A commit can take two rounds, and each can wait for an earlier flush. */
     latencyFactor: [4, 3, 5],
-    /** A drain costs a whole commit, so drains are at least so many target delays apart. */
-    targetsPerDrain: [5, 3, 8],
     /** Requests that enter within this time probably share a batch. */
     togetherMs: [5, 2, 10],
     /** A delay that may be a queue raises the target by at most this much. */

@@ -14,7 +14,6 @@ import { Gate, type GateOptions } from './gate.ts';
 export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly topology: { readonly self: string };
   readonly tickIntervalMs: number;
-  readonly wallMs: () => number;
   /** The round trip to the farthest node, without queueing. */
   readonly distanceMs: () => number;
   /** The present round trip to a majority, which queues can lengthen. */
@@ -115,7 +114,7 @@ export class Admission {
   }
 
   tick(): void {
-    const { nowMs, wallMs, distanceMs, roundTripMs, flushMs, isWritingInBackground } = this.#options;
+    const { nowMs, distanceMs, roundTripMs, flushMs, isWritingInBackground } = this.#options;
     // Background writes lengthen flushes even at the smallest window. But the load has caused them, so they are no latency.
     this.#steadyFlushMs = Math.min(flushMs(), isWritingInBackground() ? this.#steadyFlushMs : Infinity);
     if (isWritingInBackground()) this.writes.window.disturb(nowMs());
@@ -129,7 +128,7 @@ export class Admission {
       this.slowWrites.window.steadyMs = this.writes.window.steadyMs + this.#options.peerFlushMs();
     for (const gate of this.gates) {
       gate.window.distanceMs = distanceMs();
-      gate.tick(wallMs(), gate.isInUse ? this.#options.linkQueueMs() : 0);
+      gate.tick(gate.isInUse ? this.#options.linkQueueMs() : 0);
     }
     const isLate = nowMs() - this.#tickedAtMs > this.#options.tickIntervalMs + intake.lagMsMax;
     this.#intakeShare = Math.min(1, Math.max(intake.shareMin, this.#intakeShare * (isLate ? 0.5 : intake.growth)));

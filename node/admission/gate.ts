@@ -177,9 +177,9 @@ export class Gate {
   }
 
   /** `linkQueueMs`: the longest queue on a link. Work that waits there is not stuck. */
-  tick(wallMs: number, linkQueueMs = 0): void {
+  tick(linkQueueMs = 0): void {
     const nowMs = this.#options.nowMs();
-    this.window.advance(nowMs, wallMs, !this.#queue.isEmpty);
+    this.window.advance(nowMs, !this.#queue.isEmpty);
     // Otherwise one slow request could keep all with short deadlines from starting.
     if (this.#running.length === 0) this.#slowMs /= 2;
     if (!this.isInUse && this.#queue.isEmpty) return;

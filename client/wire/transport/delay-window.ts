@@ -6,12 +6,9 @@
  * also never holds much more than what has completed within the last target delay (Little's law), so a limit that was learned
  * earlier or from cheaper requests cannot let a flood in.
  *
- * The target includes the delay without load, because distance and slow flushes are not overload. A standing queue would
- * hide that delay. So a full window periodically drains and times one request alone, as BBR does. The periods follow the
- * wall clock, so that windows which share a bottleneck drain together.
- *
- * Latency can also rise at any time, so one request is always timed while it is in flight. The work ahead of it explains
- * only so much delay. The rest is latency, which no narrower window would shorten. It raises the target until a request is quicker.
+ * The target includes the latency, because distance and slow flushes are not overload. Latency can rise at any time, so one
+ * request is always timed while it is in flight. The work ahead of it explains only so much delay. The rest is latency,
+ * which no narrower window would shorten. It raises the target until a request is quicker.
  *
  * Growth takes round trips, which calls cannot afford on long links or slow disks. So until a window meets congestion, it
  * also admits what its usual rate, or an ordinary link or disk, carries during the latency.
@@ -32,7 +29,6 @@ export interface Slot {
   /** The work in flight once the request had entered. */
   readonly load: number;
   readonly atMs: number;
-  readonly isProbe: boolean;
 }
 
 export class DelayWindow {
@@ -63,15 +59,8 @@ export class DelayWindow {
   #slackMs = 0;
   #congestedAtMs = Number.NEGATIVE_INFINITY;
   #fullAtMs = Number.NEGATIVE_INFINITY;
-  #drainedAtMs = 0;
   #nowMs = 0;
   #delayMs = 0;
-  #period = 0;
-  /** The least delays of this period and of the one before. */
-  #leastMs = Number.POSITIVE_INFINITY;
-  #earlierLeastMs = 0;
-  /** Null unless the window drains. */
-  #probeUntilMs: number | null = null;
 
   constructor(queueMs: number) {
     this.queueMs = queueMs;
@@ -96,9 +85,8 @@ export class DelayWindow {
   }
 
   #targetWith(latencyMs: number): number {
-    const baseMs = Math.max(this.distanceMs, Math.min(this.#leastMs, this.#earlierLeastMs));
-    const extraMs = Math.max(this.#slackMs, Math.min(tuning.extraMsMax, tuning.earlierFlushes * baseMs));
-    return this.queueMs + Math.max(baseMs + extraMs, tuning.latencyFactor * latencyMs);
+    const extraMs = Math.max(this.#slackMs, Math.min(tuning.extraMsMax, tuning.earlierFlushes * this.distanceMs));
+    return this.queueMs + Math.max(this.distanceMs + extraMs, tuning.latencyFactor * latencyMs);
   }
 
   /** A long latency allows few rounds a second, so each has to widen the window more. */
@@ -114,7 +102,7 @@ export class DelayWindow {
   }
 
   get #isCalm(): boolean {
-    return this.#nowMs - this.#congestedAtMs > tuning.periodMs;
+    return this.#nowMs - this.#congestedAtMs > tuning.calmAfterMs;
   }
 
   get #keepsUp(): boolean {
@@ -133,7 +121,6 @@ export class DelayWindow {
 
   /** May widen the window. `leftMs`: the time until the request's deadline. */
   admits(cost: number, leftMs = 0): boolean {
-    if (this.#probeUntilMs !== null) return this.#inFlight === 0;
     if (this.#fits(cost) || (cost > tuning.smallCost && this.#oversize === null)) return true;
     const load = this.#inFlight + cost;
     const worstPerMs = Math.max(wideStart.worstBytesPerMs, wideStart.worstShare * this.#servedPerMs);
@@ -153,15 +140,8 @@ export class DelayWindow {
 
   /** Counts a request, even if there is no room for it. */
   enter(cost: number, nowMs = this.#nowMs): Slot {
-    const slot = {
-      cost,
-      atMs: nowMs,
-      load: this.#inFlight + cost,
-      isProbe: this.#probeUntilMs !== null && this.#inFlight === 0,
-    };
+    const slot = { cost, atMs: nowMs, load: this.#inFlight + cost };
     if (cost > tuning.smallCost && !this.#fits(cost)) this.#oversize ??= slot;
-    // A head start is enough, and leaves a long link idle for less time.
-    if (slot.isProbe) this.#probeUntilMs = this.#nowMs + this.queueMs;
     this.#inFlight += cost;
     // A second jump in the delay may come from the work that the first has let in.
     const mayJump = this.#keepsUp && this.#latencyMs < this.steadyMs + this.queueMs;
@@ -172,7 +152,7 @@ export class DelayWindow {
 
   /**
    * Call it once for each slot. `delayMs` is null if the request says nothing about the load. The delay of a request that
-   * `isAtypical`, for example because it used no link or disk, is not taken for the delay without load.
+   * `isAtypical`, for example because it used no link or disk, says nothing about the latency.
    */
   leave(slot: Slot, delayMs: number | null, isAtypical = false): void {
     this.#inFlight -= slot.cost;
@@ -183,14 +163,12 @@ export class DelayWindow {
     }
     if (delayMs === null) return;
     if (!isAtypical) {
-      this.#leastMs = Math.min(this.#leastMs, delayMs);
       this.#latencyMs = Math.min(this.#latencyMs, delayMs);
       // A request that is overtaken waits for something that others do not need.
       if (slot.atMs > (this.#timed?.slot.atMs ?? 0)) this.#timed = null;
     }
     this.#usualCost = Math.max(this.#usualCost, slot.cost);
     this.#countServed(slot.cost);
-    if (slot.isProbe) this.#probeUntilMs = null;
     this.#delayMs += (delayMs - this.#delayMs) * Math.min(1 / 4, slot.cost / slot.load);
     this.#adjust(slot, delayMs);
   }
@@ -200,7 +178,7 @@ export class DelayWindow {
     const { targetMs } = this;
     // A client's clock steps back when it learns of its own pause.
     const elapsedMs = Math.max(0, this.#nowMs - this.#servedAtMs);
-    if (this.#probeUntilMs === null) this.#servedPerMs *= Math.exp(-elapsedMs / targetMs);
+    this.#servedPerMs *= Math.exp(-elapsedMs / targetMs);
     this.#servedPerMs += cost / targetMs;
     this.#servedAtMs = this.#nowMs;
   }
@@ -232,7 +210,7 @@ export class DelayWindow {
   }
 
   /** Call it many times per target delay while the window is in use. `isFull`: requests are waiting for room. */
-  advance(nowMs: number, wallMs: number, isFull: boolean): void {
+  advance(nowMs: number, isFull: boolean): void {
     const elapsedMs = Math.max(0, nowMs - this.#nowMs);
     this.#nowMs = nowMs;
     if (isFull) this.#fullAtMs = nowMs;
@@ -243,19 +221,7 @@ export class DelayWindow {
     if (this.#timed !== null) this.#raiseLatency(nowMs - this.#timed.slot.atMs);
     // An idle window causes no queue.
     else if (!this.isCongested && this.#inFlight + this.#servedPerMs < 1) this.#latencyMs = this.steadyMs;
-    if (!isFull && !this.isCongested) this.#drainedAtMs = nowMs;
     if (this.#inFlight === 0 && !isFull) this.#limit = this.limit;
-    if (this.#probeUntilMs !== null && nowMs >= this.#probeUntilMs) this.#probeUntilMs = null;
-    const period = Math.floor(wallMs / tuning.periodMs);
-    if (period === this.#period) return;
-    this.#period = period;
-    if (isFull && this.#delayMs > this.targetMs / 2) {
-      if (nowMs - this.#drainedAtMs < tuning.targetsPerDrain * this.targetMs) return;
-      this.#drainedAtMs = nowMs;
-      this.#probeUntilMs = nowMs + 2 * this.targetMs;
-    }
-    if (Number.isFinite(this.#leastMs)) this.#earlierLeastMs = this.#leastMs;
-    this.#leastMs = Number.POSITIVE_INFINITY;
   }
 
   /** Other work is delaying the requests in flight, so their wait before `nowMs` proves no latency. */

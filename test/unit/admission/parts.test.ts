@@ -8,7 +8,7 @@ import { Gate } from '../../../node/admission/gate.ts';
 /** Keeps windows full for 40 s in front of one bottleneck, and measures the last 20 s. */
 function saturate({ bytesPerMs, fixedMs, count }) {
   const cost = 4_000;
-  const windows = Array.from({ length: count }, () => new DelayWindow(100));
+  const windows = Array.from({ length: count }, () => Object.assign(new DelayWindow(100), { distanceMs: fixedMs }));
   const inFlight = [];
   let [freeAtMs, bytes, worstMs] = [0, 0, 0];
   for (let nowMs = 0; nowMs < 40_000; nowMs += 5) {
@@ -20,7 +20,7 @@ function saturate({ bytesPerMs, fixedMs, count }) {
       worstMs = Math.max(worstMs, nowMs - beganMs);
     }
     for (const window of windows) {
-      window.advance(nowMs, nowMs, true);
+      window.advance(nowMs, true);
       while (window.admits(cost)) {
         freeAtMs = Math.max(freeAtMs, nowMs) + cost / bytesPerMs;
         inFlight.push({ window, slot: window.enter(cost), beganMs: nowMs, endMs: freeAtMs + fixedMs });
@@ -40,7 +40,6 @@ describe('a delay window', () => {
   ])('fills the bottleneck with a short queue: %o', (path) => {
     const { utilization, queueMs } = saturate(path);
     expect(utilization).toBeGreaterThan(0.8);
-    // After a drain, what a long link holds is sent at once.
     expect(queueMs).toBeLessThan(600 + path.fixedMs);
   });
 
@@ -51,7 +50,7 @@ describe('a delay window', () => {
   ])('a second without an answer to %s', (_what, count, isShared, opens) => {
     const window = Object.assign(new DelayWindow(100), { isShared });
     for (let i = 0; i < count; i++) window.enter(4_000, 0);
-    window.advance(1_000, 1_000, false);
+    window.advance(1_000, false);
     for (let i = 0; i < 40; i++) window.enter(4_000, 1_000);
     expect(window.admits(4_000, 1_000), 'near its deadline').toBe(false);
     expect(window.admits(4_000, 10_000)).toBe(opens);
@@ -60,9 +59,9 @@ describe('a delay window', () => {
   it.each([5_000, 600_000])('keeps its limit if a pause of %i ms is taken off its clock afterwards', (pauseMs) => {
     const limitAfter = (ms) => {
       const window = new DelayWindow(100);
-      window.advance(ms, 0, false);
+      window.advance(ms, false);
       window.leave(window.enter(300), 1);
-      window.advance(0, 0, false);
+      window.advance(0, false);
       for (let i = 0; i < 100; i++) window.enter(4_000);
       return [window.limit, window.admits(300, 10_000)];
     };
@@ -154,7 +153,7 @@ it('only the wait after a background write proves a latency', () => {
     window.isShared = true;
     window.enter(500, 0);
     if (isDisturbed) window.disturb(990);
-    window.advance(1_000, 0, true);
+    window.advance(1_000, true);
     return window.targetMs;
   };
   expect([targetMsAfter(false), targetMsAfter(true)]).toEqual([1_300, 140]);
@@ -162,7 +161,7 @@ it('only the wait after a background write proves a latency', () => {
 
 it('a flush that a background write has lengthened does not count as latency', () => {
   const disk = { flushMs: 0, isBusy: false, isShared: false };
-  const zeros = ['nowMs', 'wallMs', 'distanceMs', 'roundTripMs'].map((name) => [name, () => 0]);
+  const zeros = ['nowMs', 'distanceMs', 'roundTripMs'].map((name) => [name, () => 0]);
   const admission = new Admission({
     ...Object.fromEntries(zeros),
     flushMs: () => disk.flushMs,
