@@ -168,7 +168,8 @@ export class DelayWindow {
       if (slot.atMs > (this.#timed?.slot.atMs ?? 0)) this.#timed = null;
     }
     this.#usualCost = Math.max(this.#usualCost, slot.cost);
-    this.#countServed(slot.cost);
+    // A batch ends all at once. If it took several target delays, only a part of it was served within the last one.
+    this.#countServed(slot.cost * Math.min(1, this.targetMs / delayMs));
     this.#delayMs += (delayMs - this.#delayMs) * Math.min(1 / 4, slot.cost / slot.load);
     this.#adjust(slot, delayMs);
   }

@@ -68,6 +68,19 @@ describe('a delay window', () => {
     expect(limitAfter(pauseMs)).toEqual(limitAfter(0));
   });
 
+  it('holds only what a late batch has served within the target delay', () => {
+    const window = Object.assign(new DelayWindow(100), { latencyMsMax: 0 });
+    const serve = (delayMs) => {
+      const slots = Array.from({ length: 250 }, () => window.enter(4_000));
+      return () => slots.forEach((slot) => window.leave(slot, delayMs));
+    };
+    for (let i = 0; i < 10; i++) serve(1)();
+    const end = serve(1_000);
+    window.advance(1_000, true);
+    end();
+    expect(window.limit).toBeLessThan(200_000);
+  });
+
   it('admits one oversize request, and small ones beside it', () => {
     const window = new DelayWindow(100);
     window.enter(4e6);
