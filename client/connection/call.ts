@@ -41,8 +41,7 @@ export abstract class Call<R> implements Abortable {
   declare readonly promise: Promise<R>;
   /** Null unless the diagnostics channel had subscribers when the call began. */
   declare trace: CallTrace | null;
-  declare pacing: PacedCall['pacing'];
-  declare heldBackMs: PacedCall['heldBackMs'];
+  declare isStarted: PacedCall['isStarted'];
   #resolve!: (value: R | PromiseLike<R>) => void;
   readonly #signal: AbortSignal | undefined;
   #settled = false;
@@ -50,7 +49,7 @@ export abstract class Call<R> implements Abortable {
   constructor(router: Router, options: OperationOptions | undefined, optionNames = operationOptionNames) {
     this.router = router;
     this.trace = null;
-    this.pacing = this.heldBackMs = undefined;
+    this.isStarted = false;
     checkOperationOptions(options, optionNames);
     this.timeoutMs = timeoutMsOf(options?.timeoutMs, router.settings.timeoutMs);
     this.deadlineAtMs = router.nowMs() + this.timeoutMs;

@@ -12,17 +12,15 @@ import type { Environment } from '../wire/environment.ts';
 import { knobs } from '../wire/knobs.ts';
 import { DeadlineQueue, type Queued } from '../wire/transport/deadline-queue.ts';
 import { isMuchSlower } from '../wire/transport/delay-estimate.ts';
-import { DelayWindow, windowBounds, type Slot } from '../wire/transport/delay-window.ts';
+import { DelayWindow, type Slot } from '../wire/transport/delay-window.ts';
 import type { Session } from '../wire/transport/session.ts';
 import type { CallTimers } from './call-timers.ts';
 
 /** The call on whose behalf requests are sent. */
 export interface PacedCall {
   readonly deadlineAtMs: number;
-  /** `started` once one of its requests was sent. Until then, the requests that wait. */
-  pacing?: 'started' | Paced[] | undefined;
-  /** The longest that one of its requests has waited here. */
-  heldBackMs?: number | undefined;
+  /** One of its requests was sent. */
+  isStarted?: boolean | undefined;
 }
 
 export abstract class Paced implements Queued {
@@ -132,10 +130,6 @@ export class SendWindow {
   enter(request: Paced, isUrgent: boolean): void {
     const { lane, call } = request;
     this.#readClock();
-    if (this.#isTooLate(request)) {
-      request.state = 'hopeless';
-      return;
-    }
     const hasRoom =
       call === undefined ||
       (!this.#isFull && !this.#isNodeSilent && this.#window.admits(request.cost, call.deadlineAtMs - this.#nowMs));
@@ -144,11 +138,8 @@ export class SendWindow {
     request.state = 'waiting';
     request.queuedAtMs = this.#nowMs;
     lane.waitingSize += request.size;
-    lane.queue.add(request, call?.pacing === 'started');
-    if (call !== undefined && call.pacing !== 'started') {
-      const siblings = call.pacing ?? [];
-      siblings.push(request);
-      call.pacing = siblings;
+    lane.queue.add(request, call?.isStarted === true);
+    if (call !== undefined && call.isStarted !== true) {
       const shareMs = sending.queueShare * (call.deadlineAtMs - request.queuedAtMs);
       this.#window.queueMs = Math.min(sending.queueMsMax, Math.max(sending.queueMsMin, shareMs));
     }
@@ -167,14 +158,6 @@ export class SendWindow {
       this.#uncover(request);
     }
     if (this.#isFull ? state === 'passed' : lane.waitingSize > 0) this.#serve();
-  }
-
-  /** The commit of a transaction whose reads have used up its time by waiting. A short timeout alone does not count. */
-  #isTooLate({ lane, call }: Paced): boolean {
-    if (!lane.isOfCommits || call?.heldBackMs === undefined) return false;
-    // With less time, an overloaded node may neither decide nor refuse a commit before the deadline.
-    const commitMsMin = sending.refusalMs + 2 * sending.queueMsMax;
-    return call.deadlineAtMs - this.#nowMs < Math.min(commitMsMin, call.heldBackMs);
   }
 
   /** The window shrinks only with answers. Until then, many clients could send more than a node reads within a failure timeout. */
@@ -216,9 +199,7 @@ export class SendWindow {
       this.#coveredCount++;
       request.passedAtMs = this.#nowMs;
       if (lane.isOfCommits) this.#commitCost += request.cost;
-      if (Array.isArray(call.pacing))
-        for (const other of call.pacing) if (other.isWaiting) other.lane.queue.add(other, true);
-      call.pacing = 'started';
+      call.isStarted = true;
     }
     request.pass();
   }
@@ -239,8 +220,6 @@ export class SendWindow {
     if (this.#isServing || !this.#options.session.open) return;
     this.#isServing = true;
     for (let request = this.#next(); request !== undefined; request = this.#next()) {
-      const { call, queuedAtMs } = request;
-      if (call !== undefined) call.heldBackMs = Math.max(call.heldBackMs ?? 0, this.#nowMs - queuedAtMs);
       request.lane.waitingSize -= request.size;
       this.#lanes.push(...this.#lanes.splice(this.#lanes.indexOf(request.lane), 1));
       this.#pass(request);
@@ -253,7 +232,6 @@ export class SendWindow {
   /** Lanes take turns, but started calls go before new ones. */
   #next(): Paced | undefined {
     let fresh: Paced | undefined;
-    let isReserved = false;
     const isNodeSilent = this.#isNodeSilent;
     if (isNodeSilent) this.#window.narrowToLoad();
     this.#isFull = false;
@@ -264,16 +242,13 @@ export class SendWindow {
       );
       if (request === undefined || !lane.hasRoomFor(request)) continue;
       if (request.call === undefined) return request;
-      const isStarted = request.call.pacing === 'started';
       const { cost, deadlineAtMs } = request;
       const hasRoom = this.#window.admits(cost, deadlineAtMs - this.#nowMs);
-      if (!hasRoom || isNodeSilent) {
-        this.#isFull = true;
-        isReserved ||= isStarted && request.cost <= windowBounds.min;
-      } else if (isStarted) return request;
+      if (!hasRoom || isNodeSilent) this.#isFull = true;
+      else if (request.call.isStarted === true) return request;
       else fresh ??= request;
     }
-    return isReserved ? undefined : fresh;
+    return fresh;
   }
 
   #poll(): void {

@@ -34,7 +34,7 @@ export function asking(router: Router, { timeoutMs, signal }: OperationOptions):
   let pages = 0;
   return (question) => {
     const call = new PageCall(router, question, { timeoutMs, signal });
-    if (pages++ > 0) call.pacing = 'started';
+    if (pages++ > 0) call.isStarted = true;
     return call.begin();
   };
 }

@@ -61,7 +61,7 @@ export class DeadlineQueue<T extends Queued> {
     this.#giveUp = giveUp;
   }
 
-  /** `isStarted`: the request continues work that would otherwise be wasted, so it goes first. It may be queued already. */
+  /** `isStarted`: the request continues work that would otherwise be wasted, so it goes first. */
   add(request: T, isStarted: boolean): void {
     (isStarted ? this.#started : this.#fresh).push(request);
     const { orderKey } = request;
