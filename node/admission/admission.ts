@@ -117,7 +117,6 @@ export class Admission {
     const { nowMs, distanceMs, roundTripMs, flushMs, isWritingInBackground } = this.#options;
     // Background writes lengthen flushes even at the smallest window. But the load has caused them, so they are no latency.
     this.#steadyFlushMs = Math.min(flushMs(), isWritingInBackground() ? this.#steadyFlushMs : Infinity);
-    if (isWritingInBackground()) this.writes.window.disturb(nowMs());
     this.reads.window.isShared = this.#options.isAnotherOverloaded();
     // The same holds for the load of another coordinator.
     if (this.reads.window.isShared && !this.writes.isInUse) this.#steadyFlushMs = 0;

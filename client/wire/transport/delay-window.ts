@@ -46,7 +46,6 @@ export class DelayWindow {
   #latencyMs = 0;
   /** The request that is timed while in flight. Its `load` includes those that entered with it, which share its batch. */
   #timed: { readonly slot: Slot; load: number; readonly perMs: number; readonly mayJump: boolean } | null = null;
-  #disturbedAtMs = Number.NEGATIVE_INFINITY;
   #limit = tuning.firstBytes;
   #inFlight = 0;
   /** One large request may be in flight beside the window, so that it neither starves nor blocks small ones. */
@@ -189,7 +188,7 @@ export class DelayWindow {
     const isAlone = load <= wideStart.usualFactor * Math.min(slot.cost, this.#usualCost);
     const worstQueueMs = load / wideStart.worstBytesPerMs;
     // Rates and delays swing while work waits. Then only a narrow window proves a latency, and heartbeats or flushes must agree.
-    let ms = Math.min(this.steadyMs, isAlone ? ageMs : ageMs - worstQueueMs, this.#nowMs - this.#disturbedAtMs);
+    let ms = Math.min(this.steadyMs, isAlone ? ageMs : ageMs - worstQueueMs);
     if (mayJump && (!this.isShared || this.isLoadUsual))
       ms = Math.max(ms, ageMs - (isAlone ? this.#delayMs : Math.min(load / perMs, worstQueueMs)));
     this.#latencyMs = Math.min(this.#isCalm ? this.latencyMsMax : this.steadyMs, Math.max(this.#latencyMs, ms));
@@ -223,11 +222,6 @@ export class DelayWindow {
     // An idle window causes no queue.
     else if (!this.isCongested && this.#inFlight + this.#servedPerMs < 1) this.#latencyMs = this.steadyMs;
     if (this.#inFlight === 0 && !isFull) this.#limit = this.limit;
-  }
-
-  /** Other work is delaying the requests in flight, so their wait before `nowMs` proves no latency. */
-  disturb(nowMs: number): void {
-    this.#disturbedAtMs = nowMs;
   }
 
   /** The work in flight has stalled, so the unused part of the window is no longer trusted. */

@@ -159,19 +159,6 @@ describe('a gate', () => {
   });
 });
 
-it('only the wait after a background write proves a latency', () => {
-  const targetMsAfter = (isDisturbed) => {
-    const window = new DelayWindow(100);
-    window.steadyMs = 300;
-    window.isShared = true;
-    window.enter(500, 0);
-    if (isDisturbed) window.disturb(990);
-    window.advance(1_000, true);
-    return window.targetMs;
-  };
-  expect([targetMsAfter(false), targetMsAfter(true)]).toEqual([1_300, 140]);
-});
-
 it('a flush that a background write has lengthened does not count as latency', () => {
   const disk = { flushMs: 0, isBusy: false, isShared: false };
   const zeros = ['nowMs', 'distanceMs', 'roundTripMs'].map((name) => [name, () => 0]);
