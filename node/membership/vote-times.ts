@@ -13,20 +13,10 @@ interface Slot {
 
 export class VoteTimes {
   readonly #slots: Slot[] = [];
-  #leastMs = 0;
-  #usualMs = 0;
-  /** When it was first asked after its last vote. A replica whose disk hangs yields no samples. */
-  #silentSinceMs = Number.POSITIVE_INFINITY;
-
   /** The quickest recent vote, which load and pauses hardly raise; 0 while there are too few. */
-  leastMs(nowMs: number): number {
-    return this.#isSilent(nowMs) ? Number.POSITIVE_INFINITY : this.#leastMs;
-  }
-
+  leastMs = 0;
   /** The median of the slots' means; 0 before the first vote. */
-  usualMs(nowMs: number): number {
-    return this.#isSilent(nowMs) ? Number.POSITIVE_INFINITY : this.#usualMs;
-  }
+  usualMs = 0;
 
   /** The slowest recent vote. It counts until the next one is overdue, which may take as long. */
   longestMs(nowMs: number): number {
@@ -34,14 +24,6 @@ export class VoteTimes {
     for (const { sinceMs, longestMs } of this.#slots)
       if (nowMs - sinceMs < knobs.votes.windowMs + longestMs) ms = Math.max(ms, longestMs);
     return ms;
-  }
-
-  asked(nowMs: number): void {
-    this.#silentSinceMs = Math.min(this.#silentSinceMs, nowMs);
-  }
-
-  answered(): void {
-    this.#silentSinceMs = Number.POSITIVE_INFINITY;
   }
 
   add(tookMs: number, nowMs: number): void {
@@ -57,21 +39,17 @@ export class VoteTimes {
       newest.longestMs = Math.max(newest.longestMs, longestMs);
       newest.totalMs += tookMs;
       newest.count++;
-      this.#leastMs = Math.min(this.#leastMs, tookMs);
+      this.leastMs = Math.min(this.leastMs, tookMs);
       return;
     }
     while (slots.length >= knobs.delays.samplesMin && this.#isOldestStale(nowMs)) slots.shift();
     slots.push({ sinceMs: nowMs, leastMs: tookMs, longestMs, totalMs: tookMs, count: 1 });
-    if (slots.length >= knobs.delays.samplesMin) this.#leastMs = Math.min(...slots.map(({ leastMs }) => leastMs));
+    if (slots.length >= knobs.delays.samplesMin) this.leastMs = Math.min(...slots.map(({ leastMs }) => leastMs));
     const means = slots.map(({ totalMs, count }) => totalMs / count);
-    this.#usualMs = nthLeast(means, Math.ceil(means.length / 2));
+    this.usualMs = nthLeast(means, Math.ceil(means.length / 2));
   }
 
   #isOldestStale(nowMs: number): boolean {
     return nowMs - (this.#slots[0] as Slot).sinceMs > knobs.votes.windowMs;
-  }
-
-  #isSilent(nowMs: number): boolean {
-    return nowMs - this.#silentSinceMs > knobs.votes.windowMs;
   }
 }

@@ -127,7 +127,6 @@ export class Coordinator {
       && this.#options.outbox.send(member, member === path.partner ? addNames(prepare, { endorsed: true }) : prepare);
     if (!sent) return countVote(coordination, coordination.members.indexOf(member), absent, 0);
     coordination.unacknowledged.add(member);
-    if (!coordination.isSole) this.#options.records?.of(member).votes.asked(coordination.askedAtMs ?? coordination.startedAtMs);
   }
 
   /**

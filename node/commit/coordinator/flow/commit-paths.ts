@@ -26,22 +26,22 @@ export class CommitPaths {
 
   choose(coordination: Coordination): CommitPath {
     if (this.#alwaysEndorses) return { waitsForAll: false, partner: this.#partnerFor(coordination) ?? null };
-    const { id, members, groups, spared, startedAtMs: nowMs } = coordination;
+    const { id, members, groups, spared } = coordination;
     let lastMs = spared.length > 0 ? Number.POSITIVE_INFINITY : 0;
     let firstMs = Number.POSITIVE_INFINITY;
     for (const member of members) {
-      lastMs = Math.max(lastMs, this.#expectedMs(member, this.#records.of(member).votes.leastMs(nowMs)));
-      if (member !== id.node && !spared.includes(member)) firstMs = Math.min(firstMs, this.#usualMs(member, nowMs));
+      lastMs = Math.max(lastMs, this.#expectedMs(member, this.#records.of(member).votes.leastMs));
+      if (member !== id.node && !spared.includes(member)) firstMs = Math.min(firstMs, this.#usualMs(member));
     }
     const limitMs = Math.min(lastMs - knobs.votes.gainMs, lastMs * (1 - knobs.votes.gainShare));
     // Every path needs the vote of another node.
     if (firstMs >= limitMs) return allVotes;
-    const msOf = (member: string): number => (spared.includes(member) ? Infinity : this.#usualMs(member, nowMs));
+    const msOf = (member: string): number => (spared.includes(member) ? Infinity : this.#usualMs(member));
     const majoritiesMs = groups.map((group) => majorityMs(group, msOf));
     const twoRoundsMs = Math.max(...majoritiesMs) + (majoritiesMs[0] as number);
     const partner = this.#partnerFor(coordination);
     if (partner !== undefined) {
-      const endorsedMs = 2 * this.#usualMs(id.node, nowMs) + this.#usualMs(partner, nowMs);
+      const endorsedMs = 2 * this.#usualMs(id.node) + this.#usualMs(partner);
       if (endorsedMs < limitMs && endorsedMs <= twoRoundsMs) return { waitsForAll: false, partner };
     }
     return twoRoundsMs < limitMs ? majorityOfVotes : allVotes;
@@ -49,15 +49,15 @@ export class CommitPaths {
 
   #partnerFor(coordination: Coordination): string | undefined {
     if (!mayEndorse(coordination)) return undefined;
-    const { id, members, spared, startedAtMs } = coordination;
+    const { id, members, spared } = coordination;
     return members
       .filter((member) => member !== id.node && !spared.includes(member))
       .filter((member) => (this.#records.of(member).session?.peer.level ?? Infinity) >= levelOfEndorsements)
-      .sort((a, b) => this.#usualMs(a, startedAtMs) - this.#usualMs(b, startedAtMs))[0];
+      .sort((a, b) => this.#usualMs(a) - this.#usualMs(b))[0];
   }
 
-  #usualMs(replica: string, nowMs: number): number {
-    return this.#expectedMs(replica, this.#records.of(replica).votes.usualMs(nowMs));
+  #usualMs(replica: string): number {
+    return this.#expectedMs(replica, this.#records.of(replica).votes.usualMs);
   }
 
   /** Heartbeats show a slow link before a vote does. On a slow disk, a vote may have to wait for the flush before its own. */

@@ -30,7 +30,7 @@ export class VoteTimeout {
   endsAtMs({ startedAtMs, majorityAtMs, groups }: Coordination): number {
     this.#majorityMs = 0;
     for (const group of groups) {
-      const ms = majorityMs(group, (member) => this.#records?.of(member).votes.usualMs(startedAtMs) || Infinity);
+      const ms = majorityMs(group, (member) => this.#records?.of(member).votes.usualMs || Infinity);
       if (Number.isFinite(ms)) this.#majorityMs = Math.max(this.#majorityMs, ms);
     }
     return (majorityAtMs ?? startedAtMs) + this.#waitMs;
@@ -39,7 +39,6 @@ export class VoteTimeout {
   /** `coordination` is undefined if the transaction is finished. */
   voted(coordination: Coordination | undefined, replica: string, vote: Vote, nowMs: number): void {
     const times = this.#records?.of(replica).votes;
-    times?.answered();
     if (coordination === undefined) return;
     const { id, startedAtMs, askedAtMs } = coordination;
     // Other refusals concern one transaction, and say nothing about the replica because they need no flush.

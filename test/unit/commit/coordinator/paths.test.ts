@@ -66,7 +66,6 @@ describe('the choice of a path', () => {
     ['zones', [0.1, 1.6, 1.1], 'n3'],
     ['zones with slow flushes', [1, 2, 2.5], 'all'],
     ['a slow own disk', [50, 1, 1], 'majority'],
-    ['a hung replica', [0.1, Infinity, 1], 'n3'],
     ['two distant replicas of five', [0.1, 1, 65, 2, 70], 'majority'],
     ['five replicas at similar distances', [0.1, 40, 45, 65, 70], 'all'],
   ])('follows a change to %s, and back, within two seconds', (_what, timesMs, path) => {
@@ -75,6 +74,17 @@ describe('the choice of a path', () => {
       const healthy = timesMs.map((_, i) => site[i] ?? 0.7);
       expect([healthy, timesMs, healthy].map((each) => bench.adapt(each, pauseMs))).toEqual(['all', path, 'all']);
     }
+  });
+
+  it('does without a hung replica while it is avoided', () => {
+    const bench = new TimedBench();
+    let avoided = '';
+    bench.outbox.distances = { msTo: () => 0, extraFlushMs: () => 0, isAvoided: (node) => node === avoided };
+    expect(bench.adapt(site)).toBe('all');
+    avoided = 'n2';
+    expect(bench.adapt([0.1, Infinity, 1])).toBe('n3');
+    avoided = '';
+    expect(bench.adapt(site)).toBe('all');
   });
 
   it('changes to a partner that has become quicker', () => {
