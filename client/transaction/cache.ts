@@ -28,7 +28,6 @@ const entriesBound = 16_000_000;
 export interface Cached {
   readonly version: Version;
   readonly value: Uint8Array;
-  readonly confirmations: number;
 }
 
 interface Entry {
@@ -38,7 +37,6 @@ interface Entry {
   isOver: boolean;
   learnedAtMs: number;
   penalty: number;
-  confirmations: number;
 }
 
 const nothing = new Uint8Array(0);
@@ -61,8 +59,8 @@ export class Cache {
   find(key: EncodedKey): Cached | undefined {
     const entry = this.#entries?.get(key);
     if (entry === undefined || !this.#isUsable(entry)) return undefined;
-    const { version, value, confirmations } = entry;
-    return { version, value: typeof value === 'string' ? Buffer.from(value, 'latin1') : value, confirmations };
+    const { version, value } = entry;
+    return { version, value: typeof value === 'string' ? Buffer.from(value, 'latin1') : value };
   }
 
   #isUsable({ isOver, penalty, learnedAtMs }: Entry): boolean {
@@ -70,8 +68,8 @@ export class Cache {
   }
 
   /** The estimated probability that a result of `find` is stale. */
-  riskOf(key: EncodedKey, { confirmations }: Cached): number {
-    return confirmations >= knobs.cache.confirmationsToTrust ? 0 : this.#staleShares.of(key);
+  riskOf(key: EncodedKey): number {
+    return this.#staleShares.of(key);
   }
 
   /** A transaction uses the cached row despite a risk. The row counts as current unless `misled` follows. */
@@ -84,7 +82,6 @@ export class Cache {
     const known = this.#staleShares.size === 0 ? undefined : this.#entries?.peek(key);
     if (known === undefined || !this.#isUsable(known)) return;
     if (known.version < version) return this.misled(key, known.version);
-    known.confirmations++;
     this.#staleShares.sample(key, false);
   }
 
@@ -98,7 +95,7 @@ export class Cache {
     const learnedAtMs = this.#nowMs();
     const copy = detached(value);
     if (known?.value.length !== value.length) {
-      return void this.#entries.set(key, { version, value: copy, isOver: false, learnedAtMs, penalty, confirmations: known?.confirmations ?? 0 });
+      return void this.#entries.set(key, { version, value: copy, isOver: false, learnedAtMs, penalty });
     }
     // Where the size is the same, `set` would change the order of use alone, which `find` keeps.
     known.version = version;
@@ -125,7 +122,7 @@ export class Cache {
     const version = this.#entries?.peek(key)?.version ?? 0;
     // If a newer version has arrived since, the transaction lost a race, and would have lost it without the cache too.
     if (version <= found) this.#staleShares.sample(key, true);
-    this.#entries?.set(key, { version, value: nothing, isOver: true, learnedAtMs: 0, penalty: knobs.cache.penalty, confirmations: 0 });
+    this.#entries?.set(key, { version, value: nothing, isOver: true, learnedAtMs: 0, penalty: knobs.cache.penalty });
   }
 
   clear(): void {

@@ -230,7 +230,7 @@ export class Footprint {
 
   #trusted(key: EncodedKey): Offered | undefined {
     const cached = this.#carried === null && this.onlyRead === null ? this.#cache.find(key) : undefined;
-    return cached !== undefined && this.#cache.riskOf(key, cached) === 0 ? cached : undefined;
+    return cached !== undefined && this.#cache.riskOf(key) === 0 ? cached : undefined;
   }
 
   /**
@@ -243,7 +243,7 @@ export class Footprint {
     let risk = this.#risk;
     for (const { key } of entries) {
       const cached = this.#cache.find(key);
-      if (cached === undefined || (risk += this.#cache.riskOf(key, cached)) > riskMax) return null;
+      if (cached === undefined || (risk += this.#cache.riskOf(key)) > riskMax) return null;
       found.push(cached.version, cached.value);
     }
     this.#risk = risk;

@@ -280,8 +280,6 @@ export const knobTable = {
   cache: {
     /** A key that was stale must be found unchanged this often, because its space's average hides a hot key. */
     penalty: [4, 1, 8],
-    /** A key that was unchanged this often in a row is trusted, whatever happens to the rest of its space. */
-    confirmationsToTrust: [16, 4, 32],
     /** The share of stale rows is averaged over so many, so that a single one does not turn the cache off. */
     samples: [64, 16, 128],
   },
