@@ -12,7 +12,7 @@ import { readOnlyRefusal } from './read-only.ts';
 import type { CallTimers } from './call-timers.ts';
 import type { DirectRead, Environment, Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
-import { ExpectedBytes } from '../wire/transport/flow-window.ts';
+import { RecentPeak } from '../wire/transport/flow-window.ts';
 import { limits } from '../wire/limits.ts';
 import { addNames, fieldsOf, namesOf, type Fields } from '../wire/messages/fields.ts';
 import {
@@ -94,7 +94,7 @@ export class Request extends Paced {
 
   constructor(peer: Peer, lane: Lane, exchange: Exchange, question: Question) {
     const { kind, size, call, writes = 1 } = question;
-    const cost = kind === 'commit' ? size + costPerKey * Math.max(1, writes) : Math.ceil(size * (costPerKey + lane.responseBytes));
+    const cost = kind === 'commit' ? size + costPerKey * Math.max(1, writes) : Math.ceil(size * (costPerKey + lane.responseBytes.value));
     super(lane, kind === 'commit' ? Math.max(commitBytesMin, size) : size, cost, call);
     this.#peer = peer;
     this.exchange = exchange;
@@ -160,7 +160,7 @@ export class Peer {
   #nextRequest = 1;
   #lanes = newLanes();
   #window: SendWindow | null = null;
-  readonly #valueBytes = new ExpectedBytes(valueBytesAtFirst);
+  readonly #valueBytes = new RecentPeak(valueBytesAtFirst);
 
   #nextNumber = 0;
   #endOfNumbers = 0;
@@ -421,7 +421,7 @@ export class Peer {
     if (answer[0] === Tag.values) this.#learnSize(answer);
     if (request !== undefined) {
       if (request.question.isHeldOpen !== true) this.#awaited--;
-      if (answer[0] === Tag.values || answer[0] === Tag.ranged) request.lane.learn(estimatedBytes(answer) / request.size);
+      if (answer[0] === Tag.values || answer[0] === Tag.ranged) request.lane.responseBytes.learn(estimatedBytes(answer) / request.size);
       this.#window?.leave(request);
     }
     if (request?.exchange) request.exchange.answered(answer);
@@ -433,7 +433,7 @@ export class Peer {
   #learnSize(answer: Values): void {
     const [, , versionsAndValues] = answer;
     for (let i = 1; i < versionsAndValues.length; i += 2) this.#valueBytes.learn((versionsAndValues[i] as Value)?.length ?? 0);
-    this.#lanes.reads.max = Math.min(limits.sessionRequestsMax, underWayBytesMax / this.#valueBytes.each);
+    this.#lanes.reads.max = Math.min(limits.sessionRequestsMax, underWayBytesMax / this.#valueBytes.value);
   }
 
   #granted({ first, count }: Fields<Grant>, ticket: unknown): void {

@@ -13,6 +13,7 @@ import { knobs } from '../wire/knobs.ts';
 import { DeadlineQueue, type Queued } from '../wire/transport/deadline-queue.ts';
 import { isMuchSlower } from '../wire/transport/delay-estimate.ts';
 import { DelayWindow, type Slot } from '../wire/transport/delay-window.ts';
+import { RecentPeak } from '../wire/transport/flow-window.ts';
 import type { Session } from '../wire/transport/session.ts';
 import type { CallTimers } from './call-timers.ts';
 
@@ -63,10 +64,10 @@ export class Lane {
   readonly isHeldOpen: boolean;
   inFlight = 0;
   waitingSize = 0;
-  /** The mean size of recent responses, per unit of a request's size. */
-  responseBytes = 0;
+  /** The size of recent responses, per unit of a request's size. */
+  readonly responseBytes = new RecentPeak();
   /** The time that the slower ones of recent responses took. */
-  responseMs = 0;
+  readonly responseMs = new RecentPeak();
   readonly queue = new DeadlineQueue<Paced>((request) => {
     request.state = 'hopeless';
     this.waitingSize -= request.size;
@@ -76,14 +77,6 @@ export class Lane {
     this.isOfCommits = kind === 'commits';
     this.isHeldOpen = kind === 'held-open';
     this.max = max;
-  }
-
-  took(ms: number): void {
-    this.responseMs += (ms - this.responseMs) / (ms > this.responseMs ? 2 : 32);
-  }
-
-  learn(responseBytes: number): void {
-    this.responseBytes += (responseBytes - this.responseBytes) / 4;
   }
 
   hasRoomFor({ size }: Paced): boolean {
@@ -151,7 +144,7 @@ export class SendWindow {
     const { state, lane, size } = request;
     request.state = 'ended';
     this.#readClock();
-    if (request.isSent && request.call !== undefined) lane.took(this.#nowMs - request.passedAtMs);
+    if (request.isSent && request.call !== undefined) lane.responseMs.learn(this.#nowMs - request.passedAtMs);
     if (state === 'waiting') lane.waitingSize -= size;
     if (state === 'passed') {
       lane.inFlight = Math.max(0, lane.inFlight - size);
@@ -238,7 +231,7 @@ export class SendWindow {
     for (const lane of this.#lanes) {
       const request = lane.queue.next(
         this.#nowMs,
-        sending.refusalMs + 2 * Math.max(lane.responseMs, this.#window.steadyTargetMs),
+        sending.refusalMs + 2 * Math.max(lane.responseMs.value, this.#window.steadyTargetMs),
       );
       if (request === undefined || !lane.hasRoomFor(request)) continue;
       if (request.call === undefined) return request;

@@ -3,7 +3,7 @@ import { limits } from '../../client/wire/limits.ts';
 import { Tag, type Failed } from '../../client/wire/messages/messages.ts';
 import { TransientMap } from '../../client/wire/transient.ts';
 import { costPerKey } from '../../client/wire/transport/delay-window.ts';
-import { ExpectedBytes } from '../../client/wire/transport/flow-window.ts';
+import { RecentPeak } from '../../client/wire/transport/flow-window.ts';
 import type { Account } from './account.ts';
 import type { Admission } from './admission.ts';
 import type { Ticket } from './gate.ts';
@@ -25,7 +25,7 @@ export class AdmittedReads {
   readonly #admission: Admission;
   readonly #account: Account;
   readonly #unanswered = new TransientMap<number, { readonly read: ReadRequest; readonly ticket: Ticket }>();
-  readonly #bytesPerPart = new Map<Tag, ExpectedBytes>();
+  readonly #bytesPerPart = new Map<Tag, RecentPeak>();
   #starting: ReadRequest | null = null;
 
   constructor(admission: Admission, account: Account) {
@@ -36,7 +36,7 @@ export class AdmittedReads {
   enter(read: ReadRequest): void {
     const { tag, request, parts, deadlineAtMs } = read;
     const fixedCost = tag === Tag.get || tag === Tag.read || tag === Tag.getAt ? costPerKey : costPerPage;
-    const cost = Math.min(limits.answerBytesTarget, Math.ceil(parts * (fixedCost + this.#expected(tag).each)));
+    const cost = Math.min(limits.answerBytesTarget, Math.ceil(parts * (fixedCost + this.#expected(tag).value)));
     const start = (): void => {
       this.#starting = read;
       read.start();
@@ -76,9 +76,9 @@ export class AdmittedReads {
     else ticket.gate.finish(ticket);
   }
 
-  #expected(tag: Tag): ExpectedBytes {
+  #expected(tag: Tag): RecentPeak {
     let expected = this.#bytesPerPart.get(tag);
-    if (expected === undefined) this.#bytesPerPart.set(tag, (expected = new ExpectedBytes(0)));
+    if (expected === undefined) this.#bytesPerPart.set(tag, (expected = new RecentPeak(0)));
     return expected;
   }
 }

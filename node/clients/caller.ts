@@ -6,7 +6,7 @@
  * megabytes, and leaves other clients their share of the node.
  */
 import type { Environment } from '../../client/wire/environment.ts';
-import { ExpectedBytes, FlowWindow } from '../../client/wire/transport/flow-window.ts';
+import { FlowWindow, RecentPeak } from '../../client/wire/transport/flow-window.ts';
 import { limits } from '../../client/wire/limits.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import type { Session, SessionMessage } from '../../client/wire/transport/session.ts';
@@ -65,7 +65,7 @@ export class Caller {
   readonly reads: AdmittedReads;
   readonly #options: CallerOptions;
   readonly #lane: FlowWindow;
-  readonly #answerBytes = new ExpectedBytes(answerBytesAtFirst);
+  readonly #answerBytes = new RecentPeak(answerBytesAtFirst);
   readonly #asked = new TransientMap<number, true>();
   #wasUsed = false;
 
@@ -136,7 +136,7 @@ export class Caller {
     if (this.#asked.get(request) === undefined) return;
     this.#asked.delete(request);
     this.#answerBytes.learn(bytes);
-    this.#lane.max = answerBytesMax / this.#answerBytes.each;
+    this.#lane.max = answerBytesMax / this.#answerBytes.value;
     this.#lane.leave();
   }
 

@@ -70,21 +70,17 @@ export class FlowWindow {
 }
 
 /**
- * Estimates the size of answers before they are known. The estimate rises at once and falls gradually: overestimating
- * costs a short delay, but underestimating costs memory for answers that can't be sent.
+ * Estimates the size or duration of answers before they are known. The estimate rises at once and falls gradually:
+ * overestimating costs a short delay, but underestimating costs memory, or an outcome that is unknown at its deadline.
  */
-export class ExpectedBytes {
-  #bytes: number;
+export class RecentPeak {
+  value: number;
 
-  constructor(atFirst: number) {
-    this.#bytes = atFirst;
+  constructor(atFirst = 0) {
+    this.value = atFirst;
   }
 
-  get each(): number {
-    return this.#bytes;
-  }
-
-  learn(bytes: number): void {
-    this.#bytes += bytes > this.#bytes ? bytes - this.#bytes : (bytes - this.#bytes) / 16;
+  learn(sample: number): void {
+    this.value = Math.max(sample, this.value + (sample - this.value) / 16);
   }
 }

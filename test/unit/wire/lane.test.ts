@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { ExpectedBytes, FlowWindow } from '../../../client/wire/transport/flow-window.ts';
+import { FlowWindow, RecentPeak } from '../../../client/wire/transport/flow-window.ts';
 
 describe('a flow-control window', () => {
   /** The first letter of a request's name is its owner. */
@@ -47,11 +47,11 @@ describe('a flow-control window', () => {
 });
 
 it('the expected reply size rises at once after a large reply, and falls gradually', () => {
-  const expected = new ExpectedBytes(100);
+  const expected = new RecentPeak(100);
   expected.learn(1_000);
-  expect(expected.each).toBe(1_000);
+  expect(expected.value).toBe(1_000);
   expected.learn(0);
-  expect(expected.each).toBeGreaterThan(900);
+  expect(expected.value).toBeGreaterThan(900);
   for (let i = 0; i < 100; i++) expected.learn(0);
-  expect(expected.each).toBeLessThan(10);
+  expect(expected.value).toBeLessThan(10);
 });
