@@ -126,6 +126,7 @@ export class Admission {
     if (this.slowWrites.isInUse)
       this.slowWrites.window.steadyMs = this.writes.window.steadyMs + this.#options.peerFlushMs();
     for (const gate of this.gates) {
+      gate.window.isDisturbed = gate.window.isShared;
       gate.window.distanceMs = distanceMs();
       gate.tick(gate.isInUse ? this.#options.linkQueueMs() : 0);
     }

@@ -42,6 +42,8 @@ export class DelayWindow {
   latencyMsMax = Number.POSITIVE_INFINITY;
   /** Other work may fill the bottleneck, so the window assumes no rate that it has not seen. */
   isShared = false;
+  /** Such work is known to run now, which explains a jump in the delay. */
+  isDisturbed = false;
   /** The part of the delay that the load does not explain. */
   #latencyMs = 0;
   /** The request that is timed while in flight. Its `load` includes those that entered with it, which share its batch. */
@@ -189,7 +191,7 @@ export class DelayWindow {
     const worstQueueMs = load / wideStart.worstBytesPerMs;
     // Rates and delays swing while work waits. Then only a narrow window proves a latency, and heartbeats or flushes must agree.
     let ms = Math.min(this.steadyMs, isAlone ? ageMs : ageMs - worstQueueMs);
-    if (mayJump && (!this.isShared || this.isLoadUsual))
+    if (mayJump && !this.isDisturbed && (!this.isShared || this.isLoadUsual))
       ms = Math.max(ms, ageMs - (isAlone ? this.#delayMs : Math.min(load / perMs, worstQueueMs)));
     this.#latencyMs = Math.min(this.#isCalm ? this.latencyMsMax : this.steadyMs, Math.max(this.#latencyMs, ms));
   }
