@@ -13,7 +13,7 @@ import { Gate, type GateOptions } from './gate.ts';
 
 export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly topology: { readonly self: string };
-  readonly tickIntervalMs: number;
+  readonly pauses: { readonly lateMs: number };
   /** The round trip to the farthest node, without queueing. */
   readonly distanceMs: () => number;
   /** The present round trip to a majority, which queues can lengthen. */
@@ -130,7 +130,7 @@ export class Admission {
       gate.window.distanceMs = distanceMs();
       gate.tick(gate.isInUse ? this.#options.linkQueueMs() : 0);
     }
-    const isLate = nowMs() - this.#tickedAtMs > this.#options.tickIntervalMs + intake.lagMsMax;
+    const isLate = this.#options.pauses.lateMs > intake.lagMsMax;
     this.#intakeShare = Math.min(1, Math.max(intake.shareMin, this.#intakeShare * (isLate ? 0.5 : intake.growth)));
     // One stall of the process is no overload.
     const elapsedMs = Math.min(tuning.overloadedAfterMs / 4, nowMs() - this.#tickedAtMs);

@@ -164,6 +164,7 @@ it('a flush that a background write has lengthened does not count as latency', (
   const zeros = ['nowMs', 'distanceMs', 'roundTripMs'].map((name) => [name, () => 0]);
   const admission = new Admission({
     ...Object.fromEntries(zeros),
+    pauses: { lateMs: 0 },
     flushMs: () => disk.flushMs,
     isAnotherOverloaded: () => disk.isShared,
     isWritingInBackground: () => disk.isBusy,
