@@ -19,8 +19,8 @@ import type { Admission } from '../admission/admission.ts';
 import { AdmittedReads } from '../admission/admitted-reads.ts';
 
 /**
- * The response bytes that may wait for the network; as many again may be in preparation. Sending them takes longer than
- * the polling interval.
+ * The response bytes that may wait for the network; as many again may be in preparation in each lane. Sending them
+ * takes longer than the polling interval.
  */
 const answerBytesMax = 2 * 1_024 * 1_024;
 /** The expected size of a response before any has been measured. */
@@ -64,9 +64,11 @@ export class Caller {
   readonly account: Account;
   readonly reads: AdmittedReads;
   readonly #options: CallerOptions;
-  readonly #lane: FlowWindow;
+  readonly #readLane: FlowWindow;
+  /** Requests for the status must not wait behind reads. */
+  readonly #otherLane: FlowWindow;
   readonly #answerBytes = new RecentPeak(answerBytesAtFirst);
-  readonly #asked = new TransientMap<number, true>();
+  readonly #asked = new TransientMap<number, FlowWindow>();
   #wasUsed = false;
 
   constructor(options: CallerOptions) {
@@ -74,11 +76,9 @@ export class Caller {
     this.#options = options;
     this.account = options.account;
     this.reads = new AdmittedReads(options.admission, options.account);
-    this.#lane = new FlowWindow(
-      answerBytesMax / answerBytesAtFirst,
-      () => session.open && session.queuedBytes > answerBytesMax,
-      after,
-    );
+    const isCongested = (): boolean => session.open && session.queuedBytes > answerBytesMax;
+    this.#readLane = new FlowWindow(answerBytesMax / answerBytesAtFirst, isCongested, after);
+    this.#otherLane = new FlowWindow(answerBytesMax / answerBytesAtFirst, isCongested, after);
   }
 
   get open(): boolean {
@@ -104,7 +104,7 @@ export class Caller {
 
   /** The client's requests that this node has not started. */
   get queuedCount(): number {
-    return this.#lane.waitingCount + this.account.waiting;
+    return this.#readLane.waiting.length + this.#otherLane.waiting.length + this.account.waiting;
   }
 
   /** Whether the client has had other work than watches here since the last call. */
@@ -133,11 +133,12 @@ export class Caller {
     session.send(message);
     const bytes = session.queuedBytes - before;
     this.reads.answered(request, message[0] === Tag.failed ? null : bytes);
-    if (this.#asked.get(request) === undefined) return;
+    const lane = this.#asked.get(request);
+    if (lane === undefined) return;
     this.#asked.delete(request);
     this.#answerBytes.learn(bytes);
-    this.#lane.max = answerBytesMax / this.#answerBytes.value;
-    this.#lane.leave();
+    lane.max = answerBytesMax / this.#answerBytes.value;
+    lane.leave();
   }
 
   flush(): void {
@@ -146,7 +147,8 @@ export class Caller {
 
   #ask(question: Question): void {
     const arrivedAtMs = this.#options.nowMs();
-    if (this.#lane.waitingCount >= limits.sessionRequestsMax) {
+    const lane = isRead(question) ? this.#readLane : this.#otherLane;
+    if (lane.waiting.length >= limits.sessionRequestsMax) {
       return this.send([
         Tag.failed,
         question[1],
@@ -155,12 +157,11 @@ export class Caller {
       ]);
     }
     const pass = (): void => {
-      this.#asked.set(question[1], true);
+      this.#asked.set(question[1], lane);
       if (isRead(question)) this.#admit(question, arrivedAtMs);
       else this.#options.handle(this, question);
     };
-    // Requests for the status take turns with reads, instead of waiting behind them.
-    this.#lane.enter(isRead(question) ? this.reads : this, pass);
+    lane.enter(pass);
   }
 
   #admit(read: Read, arrivedAtMs: number): void {

@@ -1,6 +1,6 @@
 /**
  * Bounds the requests of one client whose responses are in preparation or wait for the network. The others wait here,
- * where they delay nothing else on the connection: first in first out per owner, and round-robin between owners.
+ * where they delay nothing else on the connection.
  */
 import type { Environment } from '../environment.ts';
 
@@ -10,9 +10,7 @@ const pollIntervalMs = 2;
 export class FlowWindow {
   /** The limit on requests in flight. An empty window always admits one. A change takes effect when a request leaves. */
   max: number;
-  waitingCount = 0;
-  /** By owner, with the next owner first. */
-  readonly #waiting = new Map<object, (() => void)[]>();
+  readonly waiting: (() => void)[] = [];
   readonly #isCongested: () => boolean;
   readonly #after: Environment['after'];
   #inFlight = 0;
@@ -27,15 +25,9 @@ export class FlowWindow {
   }
 
   /** Calls `start` now or later. Each started request must `leave` once. */
-  enter(owner: object, start: () => void): void {
-    if (this.waitingCount === 0 && this.#hasRoom) {
-      this.#inFlight++;
-      return start();
-    }
-    const starts = this.#waiting.get(owner) ?? [];
-    starts.push(start);
-    this.#waiting.set(owner, starts);
-    this.waitingCount++;
+  enter(start: () => void): void {
+    this.waiting.push(start);
+    if (this.waiting.length === 1 && this.#hasRoom) this.#startNext();
   }
 
   /** The request counts until the send queue has room. */
@@ -53,19 +45,15 @@ export class FlowWindow {
     this.#isPolling = true;
     for (; this.#answered > 0 && !this.#isCongested(); this.#answered--) {
       this.#inFlight--;
-      while (this.waitingCount > 0 && this.#hasRoom) this.#startNext();
+      while (this.waiting.length > 0 && this.#hasRoom) this.#startNext();
     }
     this.#isPolling = this.#answered > 0;
     if (this.#isPolling) this.#after(pollIntervalMs, this.#poll);
   };
 
   #startNext(): void {
-    const [owner, starts] = this.#waiting.entries().next().value!;
-    this.#waiting.delete(owner);
-    if (starts.length > 1) this.#waiting.set(owner, starts);
-    this.waitingCount--;
     this.#inFlight++;
-    starts.shift()!();
+    this.waiting.shift()!();
   }
 }
 

@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import { FlowWindow, RecentPeak } from '../../../client/wire/transport/flow-window.ts';
 
 describe('a flow-control window', () => {
-  /** The first letter of a request's name is its owner. */
   function windowWith(max, names) {
     const state = { started: [], polls: [], isCongested: false };
     const lane = new FlowWindow(
@@ -10,28 +9,28 @@ describe('a flow-control window', () => {
       () => state.isCongested,
       (_ms, poll) => state.polls.push(poll),
     );
-    for (const name of names) lane.enter(name[0], () => state.started.push(name));
+    for (const name of names) lane.enter(() => state.started.push(name));
     return { lane, state };
   }
 
   it('admits what fits and queues the rest in order', () => {
     const { lane, state } = windowWith(2, ['a1', 'a2', 'a3', 'a4']);
-    expect([state.started, lane.waitingCount]).toEqual([['a1', 'a2'], 2]);
+    expect([state.started, lane.waiting.length]).toEqual([['a1', 'a2'], 2]);
     lane.leave();
-    expect([state.started, lane.waitingCount]).toEqual([['a1', 'a2', 'a3'], 1]);
+    expect([state.started, lane.waiting.length]).toEqual([['a1', 'a2', 'a3'], 1]);
   });
 
-  it('serves owners in rotation, even if no whole request fits', () => {
+  it('serves one request at a time, even if no whole request fits', () => {
     const { lane, state } = windowWith(0.5, ['a1', 'a2', 'a3', 'a4', 'b1']);
-    for (let i = 0; i < 4; i++) lane.leave();
-    expect(state.started).toEqual(['a1', 'a2', 'b1', 'a3', 'a4']);
+    for (let i = 0; i < 2; i++) lane.leave();
+    expect(state.started).toEqual(['a1', 'a2', 'a3']);
   });
 
   it('starts many requests that end at once without recursion', () => {
     const { lane } = windowWith(1, ['a']);
-    for (let i = 0; i < 10_000; i++) lane.enter(lane, () => lane.leave());
+    for (let i = 0; i < 10_000; i++) lane.enter(() => lane.leave());
     lane.leave();
-    expect(lane.waitingCount).toBe(0);
+    expect(lane.waiting.length).toBe(0);
   });
 
   it('counts answered requests while the connection is congested', () => {
