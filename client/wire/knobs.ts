@@ -172,14 +172,12 @@ export const knobTable = {
     gainMax: [4, 2, 6],
     /** Sooner after congestion, a jump in the delay is probably its next wave. */
     calmAfterMs: [4_000, 2_000, 8_000],
-    /** With group commit, a request waits for so many earlier flushes although capacity is left. */
-    earlierFlushes: [2, 1, 3],
     /** A commit can take two rounds, and each can wait for an earlier flush. */
     latencyFactor: [4, 3, 5],
     /** Requests that enter within this time probably share a batch. */
     togetherMs: [5, 2, 10],
     /** A delay that may be a queue raises the target by at most this much. */
-    extraMsMax: [200, 100, 300],
+    slackMsMax: [200, 100, 300],
     /** A delay that remains at the smallest window may come from a checkpoint, which lasts about this long. */
     memoryMs: [2_000, 1_000, 4_000],
   },

@@ -86,8 +86,7 @@ export class DelayWindow {
   }
 
   #targetWith(latencyMs: number): number {
-    const extraMs = Math.max(this.#slackMs, Math.min(tuning.extraMsMax, tuning.earlierFlushes * this.distanceMs));
-    return this.queueMs + Math.max(this.distanceMs + extraMs, tuning.latencyFactor * latencyMs);
+    return this.queueMs + Math.max(this.distanceMs + this.#slackMs, tuning.latencyFactor * latencyMs);
   }
 
   /** A long latency allows few rounds a second, so each has to widen the window more. */
@@ -207,7 +206,7 @@ export class DelayWindow {
     const gain = change > 0 ? this.#gain : 1;
     const limit = this.#limit + gain * change * cost + share * tuning.smallCost;
     if (limit < windowBounds.min)
-      this.#slackMs = Math.min(tuning.extraMsMax, this.#slackMs + share * (delayMs - targetMs));
+      this.#slackMs = Math.min(tuning.slackMsMax, this.#slackMs + share * (delayMs - targetMs));
     this.#limit = Math.min(windowBounds.max, Math.max(windowBounds.min, limit));
   }
 
