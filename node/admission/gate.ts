@@ -7,16 +7,11 @@ import type { Account } from './account.ts';
 import { FairQueue, type Share } from './fair-queue.ts';
 import { withinMemory } from '../runtime/memory-share.ts';
 
-export interface Work {
-  readonly account: Account;
-  readonly cost: number;
+export interface Work extends Omit<Share, 'queuedAtMs' | 'isWaiting'> {
   /** The size of the request. */
   readonly bytes: number;
-  readonly deadlineAtMs: number;
   /** Other work waits for it, so it goes before the other requests of its client. */
   readonly isStarted: boolean;
-  /** See `Queued`. */
-  readonly orderKey?: string | undefined;
   /** One of these is called if the ticket had to wait, unless it is released first. */
   start(): void;
   refuse(): void;

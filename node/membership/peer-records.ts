@@ -26,6 +26,7 @@ export class PeerRecord implements PeerFacts {
   /** From this node's prepare to the member's vote. */
   votes = new VoteTimes();
   lagMs = 0;
+  connectedAtMs = 0;
   acknowledgedAtMs = 0;
   silenceMs = 0;
   backlogBytes = 0;

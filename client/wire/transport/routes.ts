@@ -5,7 +5,7 @@
  * spread over all nodes and commits still meet at one.
  */
 import { knobs } from '../knobs.ts';
-import { isMuchSlower, type Delay } from './delay-estimate.ts';
+import { isMuchSlower, nthLeast, type Delay } from './delay-estimate.ts';
 import type { DelayReport, Strain } from './delay-report.ts';
 
 /** What a session knows about the node at its other end. */
@@ -162,7 +162,7 @@ function workMs(work: Work, node: string, group: Group, live: Live, bound: Bound
   const linkMs = (member: string): number =>
     member === node ? 0 : (reported(node, member) ?? reported(member, node) ?? 0);
   const members = [...live.keys()];
-  const ofMajority = (times: number[]): number => times.sort((a, b) => a - b)[majority - 1] as number;
+  const ofMajority = (times: number[]): number => nthLeast(times, majority);
   if (work === 'read') return stallMs + ofMajority(members.map(linkMs));
   // A coordinator takes the quickest of three ways: all votes, two rounds to a majority, or an endorsed prepare.
   const voteMs = (member: string): number => linkMs(member) + knobs.routes.flushesPerVote * flushMs(member);
