@@ -166,11 +166,9 @@ export class SendWindow {
     if (this.#nowMs - this.#advancedAtMs < sending.pollMs) return;
     this.#advancedAtMs = this.#nowMs;
     const [lowMs, highMs] = session.distance;
-    // The first heartbeat of a session is answered just before the estimate includes it.
-    const latestMs = Number.isFinite(highMs) || session.lastRoundTripMs === 0 ? highMs : session.lastRoundTripMs;
     const isQuiet = !this.#window.isCongested && !this.#window.isHalfFull;
     const hasMoved = isQuiet && isMuchSlower(lowMs, this.#usualRoundTripMs);
-    this.#usualRoundTripMs = hasMoved ? lowMs : Math.min(this.#usualRoundTripMs, latestMs);
+    this.#usualRoundTripMs = hasMoved ? lowMs : Math.min(this.#usualRoundTripMs, highMs);
     if (Number.isFinite(this.#usualRoundTripMs)) this.#window.distanceMs = this.#usualRoundTripMs;
     this.#window.steadyMs = lowMs;
     // Heartbeats pass the node's queue, so a longer delay than theirs is no latency of the link.

@@ -46,6 +46,6 @@ export class FlushDelay {
     this.#quickestMs = Number.POSITIVE_INFINITY;
     this.#sampledAtMs = nowMs;
     this.#confirmations = ms > this.#unusualMs ? (this.#confirmations + 1) % confirmationsMax : 0;
-    if (this.#confirmations === 0) this.#unusualMs = 2 * this.#estimate.highMs + 3;
+    if (this.#confirmations === 0) this.#unusualMs = 2 * this.bounds[1] + 3;
   }
 }

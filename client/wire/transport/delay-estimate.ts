@@ -28,9 +28,7 @@ interface Sample {
 export class DelayEstimate {
   /** The delay is at least this; 0 while it cannot be told from noise. */
   lowMs = 0;
-  /** The delay is at most this. */
-  highMs = Number.POSITIVE_INFINITY;
-  bounds: Delay = [this.lowMs, this.highMs];
+  bounds: Delay = [0, Number.POSITIVE_INFINITY];
   readonly #samples: Sample[] = [];
   /** In ascending order. */
   readonly #earlierLows: number[] = [];
@@ -59,8 +57,7 @@ export class DelayEstimate {
     const doubtMs = 1_000 / 4 ** this.#samples.length;
     if (!this.#isHeld(ms, nowMs) && ms < this.lowMs) this.#fallBelow(ms);
     this.lowMs = Math.max(this.lowMs, leastMs - Math.max(queueingMs, 2 * this.#jitterMs) - overloadMs - doubtMs);
-    this.highMs = Math.max(this.lowMs, leastMs);
-    this.bounds = [this.lowMs, this.highMs];
+    this.bounds = [this.lowMs, Math.max(this.lowMs, leastMs)];
     if (this.lowMs > 1.05 * (this.#earlierLows.at(-1) ?? 0)) this.#earlierLows.push(this.lowMs);
   }
 

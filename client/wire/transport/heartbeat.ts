@@ -126,13 +126,14 @@ export class Heartbeat {
   measure(sentAtMs: number, nowMs: number, peerLagMs = 0): void {
     this.#answered++;
     this.lastRoundTripMs = nowMs - (this.#unanswered.shift() ?? nowMs);
-    this.#awaited.get(this.#answered)?.();
-    this.#awaited.delete(this.#answered);
     const sampleMs = nowMs - sentAtMs;
     // A peer that makes up the instants it echoes must not upset the average.
-    if (sampleMs < 0 || sampleMs > limits.deadlineMsMax) return;
-    this.distance.add(sampleMs, nowMs, this.lagMs + peerLagMs);
-    this.#roundTripMs = this.#roundTripMs === 0 ? sampleMs : this.#roundTripMs + (sampleMs - this.#roundTripMs) / 8;
+    if (sampleMs >= 0 && sampleMs <= limits.deadlineMsMax) {
+      this.distance.add(sampleMs, nowMs, this.lagMs + peerLagMs);
+      this.#roundTripMs = this.#roundTripMs === 0 ? sampleMs : this.#roundTripMs + (sampleMs - this.#roundTripMs) / 8;
+    }
+    this.#awaited.get(this.#answered)?.();
+    this.#awaited.delete(this.#answered);
   }
 
   readonly #onDue = (lateMs?: number): void => {
