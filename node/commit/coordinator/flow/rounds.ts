@@ -142,13 +142,7 @@ export class Rounds {
 
   #leave(): void {
     const { nowMs, peers, crowdMin } = this.#options;
-    const round: Round = {
-      sinceMs: nowMs(),
-      size: 0,
-      undecided: new Set(),
-      parts: new Set(),
-      transactions: 0,
-    };
+    const round: Round = { sinceMs: nowMs(), size: 0, undecided: new Set(), parts: new Set(), transactions: 0 };
     this.#stopWaiting();
     this.#awaited = round;
     this.counters.rounds++;
@@ -165,10 +159,7 @@ export class Rounds {
   #ended({ transactions }: Round, tookMs: number): void {
     this.#awaited = null;
     if (transactions < this.#options.crowdMin) return this.#stopWaiting();
-    const wanted = Math.min(
-      knobs.sharing.transactionsMax,
-      knobs.sharing.callersShare * transactions,
-    );
+    const wanted = Math.min(knobs.sharing.transactionsMax, knobs.sharing.callersShare * transactions);
     this.#wait(wanted, Math.min(knobs.sharing.callersMsMax, tookMs), () => this.#stopWaiting());
   }
 
