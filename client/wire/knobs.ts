@@ -152,6 +152,10 @@ export const knobTable = {
     callersShare: [0.75, 0.5, 1],
     /** A larger round would gain little more. */
     transactionsMax: [512, 64, 1_024],
+    /** A prepare that follows an outcome this soon can carry it, and hardly prolongs its locks. */
+    promptMs: [2, 1, 2],
+    /** Longer than `promptMs`, so that the timer of held outcomes wakes the process less often than transactions do. */
+    holdMsMax: [3, 3, 6],
     /** Keys move to one coordinator after so many conflicts. With fewer, chance would tie all keys together. */
     meetingsMin: [3, 2, 6],
     /** Conflicts that are further apart cost less than the move. */

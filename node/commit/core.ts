@@ -36,7 +36,7 @@ export interface CommitTiming {
 }
 
 export interface CommitCoreOptions
-  extends CommitTiming, Pick<CoordinatorOptions, 'records' | 'paths' | 'flow' | 'timeouts' | 'levels'> {
+  extends CommitTiming, Pick<CoordinatorOptions, 'piggyback' | 'records' | 'paths' | 'flow' | 'timeouts' | 'levels'> {
   readonly topology: Topology;
   readonly store: ParticipantStore;
   readonly ledger: Ledger;

@@ -5,6 +5,7 @@ import type { KnownIdentities } from '../../membership/known-identities.ts';
 import type { Recovery } from '../recovery/recovery.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import type { CommitPaths } from './flow/commit-paths.ts';
+import type { Piggyback } from './flow/piggyback.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Level } from '../flow-level.ts';
 import type { Timeouts } from '../recovery/timeouts.ts';
@@ -29,6 +30,7 @@ export interface CoordinatorOptions {
   readonly identities?: Pick<KnownIdentities, 'dataLosses' | 'dataLossCount'>;
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
+  readonly piggyback?: Pick<Piggyback, 'preparing' | 'deciding'>;
   /** Without them, votes are not timed. */
   readonly records?: PeerRecords;
   /** Without it, every transaction waits for all votes. */

@@ -102,6 +102,7 @@ export class Coordinator {
     const { members } = coordination;
     this.#coordinations.set(request.number, coordination);
     this.#undecided++;
+    this.#options.piggyback?.preparing();
     if (coordination.isSole) {
       coordination.askedAtMs = coordination.startedAtMs;
       return this.#ask(coordination, topology.self, request.timestamp);
@@ -429,6 +430,7 @@ export class Coordinator {
 
   #decide(coordination: Coordination, decision: Decision): void {
     this.#setOutcome(coordination, decision);
+    this.#options.piggyback?.deciding(decision === ABORT || coordination.request.protocol.answers !== 'when decided');
     for (let i = 0; i < coordination.members.length; i++) {
       const member = coordination.members[i] as string;
       // Who voted NO to what is aborted has nothing to undo and nothing to remember.
