@@ -8,31 +8,32 @@ export const ballotsBesideCoordinatorMax = 32;
 
 export class BallotSlots {
   readonly #running = new Set<RecoveryAttempt>();
-  /** In order of arrival, so that recoveries which keep failing cannot starve new ones. */
-  readonly #waiting = new Set<RecoveryAttempt>();
+  /** First ballots go ahead, so that recoveries which keep failing cannot starve new ones. */
+  readonly #first = new Set<RecoveryAttempt>();
+  readonly #repeated = new Set<RecoveryAttempt>();
 
   /** How many more transactions of connected coordinators may be recovered now. */
   get roomBesideCoordinators(): number {
-    let room = ballotsBesideCoordinatorMax - this.#waiting.size;
+    let room = ballotsBesideCoordinatorMax - this.#first.size;
     for (const { rounds } of this.#running) if (rounds === 1) room--;
     return room;
   }
 
   /** If this returns false, the attempt waits until `next` returns it. */
   take(attempt: RecoveryAttempt): boolean {
+    const queue = attempt.rounds === 0 ? this.#first : this.#repeated;
     const isFree = this.#running.size < ballotsMax || this.#running.has(attempt);
-    if (isFree) this.#waiting.delete(attempt);
-    (isFree ? this.#running : this.#waiting).add(attempt);
+    if (isFree) queue.delete(attempt);
+    (isFree ? this.#running : queue).add(attempt);
     return isFree;
   }
 
   release(attempt: RecoveryAttempt): void {
-    this.#running.delete(attempt);
-    this.#waiting.delete(attempt);
+    for (const attempts of [this.#running, this.#first, this.#repeated]) attempts.delete(attempt);
   }
 
   next(): RecoveryAttempt | undefined {
     if (this.#running.size >= ballotsMax) return undefined;
-    return this.#waiting.values().next().value;
+    return (this.#first.size > 0 ? this.#first : this.#repeated).values().next().value;
   }
 }

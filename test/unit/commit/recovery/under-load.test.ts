@@ -2,7 +2,7 @@ import { PeerRecords } from '../../../../node/membership/peer-records.ts';
 import { expect, it } from 'vitest';
 import { Tag } from '../../../../client/wire/messages/messages.ts';
 import { ABORT } from '../../../../client/wire/messages/transaction.ts';
-import { ballotsMax } from '../../../../node/commit/recovery/ballot-slots.ts';
+import { ballotsBesideCoordinatorMax, BallotSlots, ballotsMax } from '../../../../node/commit/recovery/ballot-slots.ts';
 import { Timeouts } from '../../../../node/commit/recovery/timeouts.ts';
 import { all, Bench, id } from './recovery-bench.ts';
 
@@ -17,6 +17,17 @@ it('bounds the ballots in flight, and starts another when one ends or pauses', (
   expect(newBallots()).toBe(1);
   bench.pass(1_000);
   expect(newBallots()).toBe(4);
+});
+
+it('recoveries that keep failing do not hold up a new one', () => {
+  const slots = new BallotSlots();
+  const failing = Array.from({ length: 2 * ballotsMax }, () => ({ rounds: 2 }));
+  for (const attempt of failing) slots.take(attempt);
+  expect(slots.roomBesideCoordinators).toBe(ballotsBesideCoordinatorMax);
+  const fresh = { rounds: 0 };
+  slots.take(fresh);
+  slots.release(failing[0]);
+  expect(slots.next()).toBe(fresh);
 });
 
 it('stretches timeouts for a slow majority or coordinator, and only while they are slow', () => {
