@@ -94,7 +94,7 @@ export class Request extends Paced {
 
   constructor(peer: Peer, lane: Lane, exchange: Exchange, question: Question) {
     const { kind, size, call, writes = 1 } = question;
-    const cost = kind === 'commit' ? size + costPerKey * Math.max(1, writes) : Math.ceil(size * (costPerKey + lane.responseBytes.value));
+    const cost = kind === 'commit' ? size + costPerKey * Math.max(1, writes) : Math.ceil(size * (costPerKey + lane.responseBytes));
     super(lane, kind === 'commit' ? Math.max(commitBytesMin, size) : size, cost, call);
     this.#peer = peer;
     this.exchange = exchange;
@@ -421,7 +421,7 @@ export class Peer {
     if (answer[0] === Tag.values) this.#learnSize(answer);
     if (request !== undefined) {
       if (request.question.isHeldOpen !== true) this.#awaited--;
-      if (answer[0] === Tag.values || answer[0] === Tag.ranged) request.lane.responseBytes.learn(estimatedBytes(answer) / request.size);
+      if (answer[0] === Tag.values || answer[0] === Tag.ranged) request.lane.learn(estimatedBytes(answer) / request.size);
       this.#window?.leave(request);
     }
     if (request?.exchange) request.exchange.answered(answer);

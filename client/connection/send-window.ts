@@ -64,8 +64,8 @@ export class Lane {
   readonly isHeldOpen: boolean;
   inFlight = 0;
   waitingSize = 0;
-  /** The size of recent responses, per unit of a request's size. */
-  readonly responseBytes = new RecentPeak();
+  /** The mean size of recent responses, per unit of a request's size. A peak would hold back many small reads. */
+  responseBytes = 0;
   /** The time that the slower ones of recent responses took. */
   readonly responseMs = new RecentPeak();
   readonly queue = new DeadlineQueue<Paced>((request) => {
@@ -77,6 +77,10 @@ export class Lane {
     this.isOfCommits = kind === 'commits';
     this.isHeldOpen = kind === 'held-open';
     this.max = max;
+  }
+
+  learn(responseBytes: number): void {
+    this.responseBytes += (responseBytes - this.responseBytes) / 4;
   }
 
   hasRoomFor({ size }: Paced): boolean {
