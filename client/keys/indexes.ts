@@ -21,7 +21,7 @@ import { isTupleKey } from '../wire/placement/tuple-keys.ts';
 import { featureFamily } from './feature-keys.ts';
 import { buildNameOf } from './identity/build.ts';
 import { fingerprintOf } from './identity/fingerprint.ts';
-import { sourceHashesOf } from './identity/function-source.ts';
+import { identify } from './identity/function-source.ts';
 import { withKeyArgument } from './key-argument.ts';
 import { decodeParts, type PlainPart } from './key-parts.ts';
 import { decodeKey, encodeKey, type EncodedKey, type KeyPart } from './keys.ts';
@@ -88,7 +88,7 @@ export class Index {
   readonly #valuesOf: IndexFunction<unknown>;
   #fingerprint: string | undefined;
   #build: string | undefined;
-  #source: SourceHashes | undefined;
+  #identity: ReturnType<typeof identify> | undefined;
 
   constructor(space: string, name: string, valuesOf: IndexFunction<unknown>, isUnique: boolean, isOfTable = false) {
     this.space = space;
@@ -106,12 +106,24 @@ export class Index {
 
   /** Equal for functions that do the same, however they were compiled. Some different functions have equal ones too. */
   get fingerprint(): string {
-    return (this.#fingerprint ??= fingerprintOf((value) => this.#valuesOf(value, [this.space, 'key', 1])));
+    this.#identify();
+    return this.#fingerprint as string;
   }
 
   /** @internal */
   get source(): SourceHashes {
-    return (this.#source ??= sourceHashesOf(this.given?.fn, this.given?.schema));
+    return this.#identify().source;
+  }
+
+  /** Two processes of one program may be different builds. @internal */
+  get variesByProcess(): boolean {
+    return !this.isOfTable && this.#identify().variesByProcess;
+  }
+
+  #identify(): ReturnType<typeof identify> {
+    return (this.#identity ??= identify(this.given?.fn, this.given?.schema, () => {
+      this.#fingerprint = fingerprintOf((value) => this.#valuesOf(value, [this.space, 'key', 1]));
+    }));
   }
 
   /** @internal */

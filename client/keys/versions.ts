@@ -84,7 +84,9 @@ export class Versioning implements SchemaVersion {
 
 function stepOf(name: string, given: unknown, newest: number, indexes: readonly string[]): Step {
   const version = Number(name);
-  if (!/^[1-9]\d*$/.test(name) || version < 2 || version > newest)
+  // Version 1 has nothing to convert, but it can keep the indexes that were built without a version.
+  const lowest = isPlainObject(given) && !('convert' in given) ? 1 : 2;
+  if (!/^[1-9]\d*$/.test(name) || version < lowest || version > newest)
     throw invalid('migrations', `functions for versions above 1 and up to the space's version ${newest}`, name);
   const argument = `migrations.${name}`;
   if (given === null || typeof given === 'function')

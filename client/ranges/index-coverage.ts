@@ -173,7 +173,8 @@ export function isCoverageKnown(router: Router, defined: DefinedIndex, state: un
 
 /** A higher version may have changed a constant, a helper or a default. Unless it says that it keeps the index, only the rows tell. */
 function needsAllRows({ space: { versioning }, index }: DefinedIndex, state: unknown): boolean {
-  const builtFor = isBuiltState(state) ? state.version : 1;
+  // Any writer could bypass an index that was built without a version.
+  const builtFor = isBuiltState(state) ? state.version : versioning?.version === 1 ? 0 : 1;
   return versioning !== undefined && versioning.version > builtFor && !versioning.namesIndex(index.name, builtFor);
 }
 
@@ -195,7 +196,7 @@ export async function requireCoverage(
   if (!coverage.isPartial || !needsAll) return;
   const { label, space, name } = defined.index;
   const advice = 'Run db.migrate(space) first. If every row keeps its values in the index, list it in keepsIndexes.';
-  const message = `The ${label} was built for an earlier version, and this user may not read all rows to compare them with it. ${advice}`;
+  const message = `The ${label} was built before this version, and this user may not read all rows to compare them with it. ${advice}`;
   throw new DtpError('index-not-built', message, { space, index: name, advice });
 }
 
@@ -215,12 +216,8 @@ export function mismatchError({ space, index }: DefinedIndex, row: EncodedKey): 
   });
 }
 
-/** A higher version states which indexes it keeps, and `db.migrate` checks all rows. */
+/** A version states which indexes it keeps, and `db.migrate` checks all rows. */
 function warnOfUnchecked(router: Router, { space, index }: DefinedIndex, reason: string): void {
-  if (space.versioning?.version === 1)
-    router.environment.warn?.(
-      `The ${index.label} was built without a version, and ${reason}. db.migrate(space) checks all rows.`,
-    );
   if (space.versioning !== undefined) return;
   router.environment.warn?.(
     `Lookups in the ${index.label} miss any row whose indexed values migrate changes, and ${reason}. ` +
@@ -230,7 +227,7 @@ function warnOfUnchecked(router: Router, { space, index }: DefinedIndex, reason:
 
 function warnOfLongCheck(router: Router, { index }: DefinedIndex): void {
   router.environment.warn?.(
-    `Lookups in the ${index.label} wait until all rows are compared with it, because it was built for an earlier version. ` +
+    `Lookups in the ${index.label} wait until all rows are compared with it, because it was built before this version. ` +
       'To avoid that, run db.migrate(space). If every row keeps its values in the index, list it in keepsIndexes.',
   );
 }

@@ -13,6 +13,8 @@ interface History {
   readonly functions: readonly number[];
   /** The version of the last migration that has finished. No row is older, unless it comes from a backup. */
   readonly oldestRow: number;
+  /** The last program that began to write with a version that is not in force yet: its builds, by the name of the index. */
+  readonly deployed?: { readonly version: number; readonly builds: readonly (readonly [string, string])[] };
 }
 
 /** An index that was built without a version has no fingerprint. */
@@ -39,6 +41,21 @@ function recordedIndexesOf({ indexes }: SpaceDefinition): RecordedIndex[] {
     }));
 }
 
+export function deployedBuilds(space: SpaceDefinition, record: SpaceRecord, index: string): string[] {
+  const { deployed } = historyOf(record);
+  if (deployed?.version !== schemaVersionFor(space).version) return [];
+  return deployed.builds.filter(([name]) => name === index).map(([, build]) => build);
+}
+
+/** Undefined if the record needs no change. */
+export function withDeployed(space: SpaceDefinition, record: SpaceRecord): SpaceRecord | undefined {
+  const [{ version }, history] = [schemaVersionFor(space), historyOf(record)];
+  if (version <= record.version || version < (history.deployed?.version ?? 0)) return undefined;
+  const builds = space.indexes.filter(({ isOfTable }) => !isOfTable).map(({ name, build }) => [name, build] as const);
+  if (builds.every(([name, build]) => deployedBuilds(space, record, name).includes(build))) return undefined;
+  return { ...record, details: { ...history, deployed: { version, builds } } satisfies History };
+}
+
 /** A build that drops out takes turns with the others. */
 const sameBuildsMax = 16;
 
@@ -57,6 +74,7 @@ export function inForce(
   current: SpaceRecord,
   migration: MigrationProgress,
   rebuilt: readonly string[] = [],
+  sameIndexes = false,
 ): SpaceRecord {
   requireOwnName(space, current);
   const { functions, oldestRow } = historyOf(current);
@@ -66,8 +84,10 @@ export function inForce(
   const indexes = recordedIndexesOf(space).map((index) => {
     const [build, old] = [index.builds[0] as string, current.indexes.find(({ name }) => name === index.name)];
     const same = hasBuild(old?.same, build) ? (old?.same ?? []) : [];
-    const isNamed = space.versioning?.namesIndex(index.name, current.version) === true && !rebuilt.includes(index.name);
-    return withWriter({ ...index, same }, build, isNamed ? [build, ...(old?.builds ?? [])].map(inAllProcesses) : []);
+    const isKept = !rebuilt.includes(index.name);
+    const isStated = sameIndexes || (isKept && space.versioning?.namesIndex(index.name, current.version) === true);
+    const stated = [build, ...deployedBuilds(space, current, index.name), ...(isKept ? (old?.builds ?? []) : [])];
+    return withWriter({ ...index, same }, build, isStated ? stated.map(inAllProcesses) : []);
   });
   const record = {
     ...current,

@@ -8,6 +8,8 @@ export interface Conversion {
   readonly path: readonly string[];
   /** A function, or the description of a built-in conversion. */
   readonly how: unknown;
+  /** The part of the schema that has it. */
+  readonly owner: unknown;
 }
 
 type Parts = Record<string, unknown>;
@@ -59,7 +61,7 @@ export function conversionsIn(root: unknown, fields: readonly (readonly string[]
     if (paths.has(path.join()) || !(isMoved || fields.some((field) => overlap(field, path)))) return;
     seen.set(schema, paths.add(path.join()));
     const [parts, around] = [partsOf(schema as Parts), [...outer, schema]];
-    found.push(...conversionsOf(parts).map((how) => ({ path, how })));
+    found.push(...conversionsOf(parts).map((how) => ({ path, how, owner: schema })));
     const lazy = parts['getter'] as (() => unknown) | undefined;
     const inner = [...wrappers.flatMap((name) => parts[name]), lazy?.length === 0 ? lazy() : undefined];
     for (const each of inner.reverse()) visit(each, path, isInCollection, around);

@@ -40,6 +40,8 @@ class Description {
   /** The captured values may differ between two runs of one program. */
   hasState = false;
   isPartial = false;
+  /** Leaves out all captured values but functions. */
+  isOutline = false;
   readonly #seen = new Map<unknown, number>();
   #functions = 0;
 
@@ -47,7 +49,12 @@ class Description {
     return [this.code, this.hasState || this.isPartial ? this.literals : this.captured];
   }
 
+  skip(value: unknown): void {
+    this.#seen.set(value, this.#seen.size);
+  }
+
   add(value: unknown): void {
+    if (this.isOutline && typeof value !== 'function') return;
     if (this.captured.length > valuesMax) throw new RangeError('The function captures too many values.');
     if (!isObject(value) || types.isRegExp(value)) return void this.captured.push(textOf(value));
     if (this.#seen.has(value)) return void this.captured.push(`again ${this.#seen.get(value)}`);
@@ -103,7 +110,7 @@ class Description {
       value = next;
     }
     this.code.push(
-      isObject(value) && !types.isRegExp(value) ? 'captured' : 'literal',
+      this.isOutline || (isObject(value) && !types.isRegExp(value)) ? 'captured' : 'literal',
       ...path.slice(steps).map((name) => `.${name}`),
     );
     this.add(value);
@@ -143,22 +150,48 @@ class Description {
   }
 }
 
-function describe(values: () => unknown): Description {
-  const description = new Description();
+function describe(fill: (description: Description) => void, isOutline = false): Description {
+  const description = Object.assign(new Description(), { isOutline, isPartial: isOutline });
   try {
-    description.add(values());
+    fill(description);
   } catch {
     // A limit was reached, or a getter of the application has thrown.
-    description.isPartial = true;
+    // Where that happens depends on the contents of caches, but a statement must cover all processes.
+    if (!isOutline) return describe(fill, true);
   }
   return description;
 }
 
-export function sourceHashesOf(fn: unknown, schema?: unknown): SourceHashes {
+/** `warmUp` calls the function, because libraries initialize themselves at their first use, and because that shows a cache. */
+export function identify(
+  fn: unknown,
+  schema: unknown,
+  warmUp: () => unknown,
+): { source: SourceHashes; variesByProcess: boolean } {
+  const cold = describe((each) => each.add(fn));
+  warmUp();
+  const warm = cold.hasState && !cold.isOutline ? describe((each) => each.add(fn)) : cold;
+  const source = sourceHashesOf(fn, schema, warm);
+  const hasCache =
+    warm !== cold && hashOf(warm.code) === hashOf(cold.code) && hashOf(warm.captured) !== hashOf(cold.captured);
+  return { source, variesByProcess: hasCache || source.isPartial === true };
+}
+
+export function sourceHashesOf(
+  fn: unknown,
+  schema?: unknown,
+  description = describe((each) => each.add(fn)),
+): SourceHashes {
   const { tokens, fields } = syntaxOf(fn);
-  const description = describe(() => fn);
   const { code, literals, captured, settings, hasState, isPartial } = description;
-  const conversions = describe(() => conversionsIn(schema, fields));
+  const conversions = describe((each) => {
+    for (const { path, how, owner } of conversionsIn(schema, fields)) {
+      // `z.stringbool()` names itself in its errors, which would lead through the whole library.
+      each.skip(owner);
+      each.add(path);
+      each.add(how);
+    }
+  });
   const mayVary = hasState || isPartial;
   return {
     own: hashOf(tokens.map((each) => (typeof each === 'string' ? each : 'value' in each && textOf(each.value)))),

@@ -128,26 +128,9 @@ function bodyOf(body: AnyNode): AnyNode {
     : make(body.type, { body: [...head, make('ReturnStatement', { argument: result })] });
 }
 
-/** `({ email }) => email` becomes `(row) => row.email`. */
-function withPlainParameter(node: AnyNode & FunctionNode): AnyNode {
-  const [pattern, ...others] = node.params;
-  if (pattern?.type !== 'ObjectPattern' || others.some(({ type }) => type !== 'Identifier')) return node;
-  const object = make('Identifier', { name: `parameter ${pattern.start}` });
-  let body: AnyNode | undefined = node.body;
-  for (const each of pattern.properties) {
-    if (each.type !== 'Property' || each.computed || each.value.type !== 'Identifier') return node;
-    body &&= substituted(
-      body,
-      each.value.name,
-      make('MemberExpression', { object, property: each.key, computed: true, optional: false }),
-    );
-  }
-  return body === undefined ? node : make(node.type, { ...node, params: [object, ...others], body });
-}
-
 /** For a node whose children are in normal form. The names of properties become literals, so that identifiers are variables. */
 function rewritten(node: AnyNode): AnyNode {
-  if (isFunction(node)) return withPlainParameter({ ...node, body: bodyOf(node.body) } as typeof node);
+  if (isFunction(node)) return make(node.type, { ...node, body: bodyOf(node.body) });
   if (node.type === 'BinaryExpression') return binary(node);
   if (node.type === 'ConditionalExpression') return conditional(node.test, node.consequent, node.alternate);
   if (node.type === 'LogicalExpression' && node.operator === '||' && node.right.type === 'Literal' && isNot(node.left))
@@ -182,5 +165,10 @@ function withoutBraces(node: AnyNode): AnyNode {
   return only === undefined || second !== undefined || only.type.endsWith('Declaration') ? node : only;
 }
 
-export const normalFormOf = (node: AnyNode): AnyNode =>
-  isNamed(node, 'undefined') ? literal(undefined) : rewritten(mapped(node, normalFormOf));
+export function normalFormOf(node: AnyNode): AnyNode {
+  if (isNamed(node, 'undefined')) return literal(undefined);
+  const normal = rewritten(mapped(node, normalFormOf));
+  if (node.type !== 'TaggedTemplateExpression') return normal;
+  // A tag such as `String.raw` sees the backslashes.
+  return make(node.type, { ...normal, raw: node.quasi.quasis.map(({ value }) => literal(value.raw)) });
+}

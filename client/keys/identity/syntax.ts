@@ -12,7 +12,7 @@ export interface Reference {
 type Scope = ReadonlyMap<string, object>;
 
 const opensScope = /^(?:BlockStatement|For\w*Statement|SwitchStatement|CatchClause)$/;
-const layout = new Set(['start', 'end', 'shorthand', 'method', 'kind']);
+const layout = new Set(['start', 'end', 'shorthand', 'method']);
 const mutators = new Set(['set', 'add', 'push', 'unshift', 'splice', 'assign']);
 
 /** The names that `var` declares in a function, or that other declarations do in a block. */
@@ -61,6 +61,8 @@ export class Syntax {
   readonly #numbers = new Map<object, number>();
   /** Local variables that hold a new object, and so no cache. */
   readonly #fresh = new Set<object | undefined>();
+  /** The `arguments` of each function, which has the same scope as its `this`. */
+  readonly #functions: (object | undefined)[] = [];
   #argument: object | undefined;
 
   constructor(source: string) {
@@ -87,6 +89,7 @@ export class Syntax {
     if (node.type === 'ThrowStatement') return void this.tokens.push(node.type);
     if (node.type === 'VariableDeclarator' && node.init) return this.#declaration(node.id, node.init, scope);
     this.usesThis ||= node.type === 'ThisExpression' || node.type === 'Super';
+    if (node.type === 'ThisExpression') this.tokens.push(`of ${this.#functions.indexOf(scope.get('arguments'))}`);
     const target =
       node.type === 'AssignmentExpression' ? node.left : node.type === 'UpdateExpression' ? node.argument : null;
     this.mutates ||= target !== null && !this.#isLocal(target, scope);
@@ -123,12 +126,12 @@ export class Syntax {
 
   #parts(node: AnyNode, scope: Scope): void {
     for (const [name, part] of Object.entries(node).sort(([a], [b]) => (a < b ? -1 : 1))) {
-      if (layout.has(name)) continue;
+      if (layout.has(name) || (name === 'kind' && (part === 'let' || part === 'const'))) continue;
       this.tokens.push(name);
       const isName = name === 'label' || (name === 'key' && 'computed' in node && !node.computed);
       for (const each of [part].flat() as unknown[]) {
         if (!isNode(each)) this.tokens.push(String(each));
-        else if (isName) this.tokens.push(`.${nameOf(each, false)}`);
+        else if (isName && each.type !== 'PrivateIdentifier') this.tokens.push(`.${nameOf(each, false)}`);
         else this.#visit(each, scope, name === 'callee');
       }
     }
@@ -141,12 +144,14 @@ export class Syntax {
     const own = !isRoot && node.type === 'FunctionExpression' ? namesIn(id) : [];
     const implicit = node.type === 'ArrowFunctionExpression' ? [] : ['arguments'];
     const scope = within(outer, [...own, ...implicit, ...params.flatMap(namesIn), ...declaredIn(node, true)]);
-    this.tokens.push('function');
+    this.tokens.push(`${node.async ? 'async ' : ''}function${node.generator ? '*' : ''}`);
+    this.#functions.push(scope.get('arguments'));
     if (node.type === 'FunctionDeclaration' && id) this.#visit(id, outer);
     for (const each of params) this.#visit(each, scope);
     if (isRoot) this.#noteArgument(params[0], scope);
     this.tokens.push('body');
     this.#visit(body, scope);
+    this.tokens.push('end');
   }
 
   #noteArgument(pattern: AnyNode | undefined, scope: Scope): void {

@@ -9,6 +9,7 @@ import { indexesInForce, outdated, requireCompatible, requireKept } from '../../
 import { knownRecord, readRecord, recordFor } from '../../schemas/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
+import { announceBuild, warnOfOwnBuild } from './build-notices.ts';
 import { builtIndexes } from './built-indexes.ts';
 import { isRecorded, recordIfEmpty } from './first-record.ts';
 import { writerOf, type Admission } from './writer.ts';
@@ -70,6 +71,8 @@ async function decide(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?
     if (refusal !== undefined && (await readRecord(router, space.name)).version > 0) return decide(db, space);
     if (refusal !== undefined) throw refusal;
   } else if (record.version < version) requireKept(space, record.indexes, record.version);
+  warnOfOwnBuild(router, space, record);
+  announceBuild(router, space, record);
   return {
     claim: record.version,
     indexes: record.version === 0 ? space.indexes : indexesInForce(space, record),

@@ -10,7 +10,10 @@ const rowsMax = 10_000;
 export async function leavesTurn(router: Router, space: SpaceDefinition): Promise<boolean> {
   if (!routersOfCommands.has(router)) return false;
   // The role of a tenant cannot take a turn.
-  if (space.tenant !== undefined) return true;
+  return space.tenant !== undefined || isLarge(router, space);
+}
+
+export async function isLarge(router: Router, space: SpaceDefinition): Promise<boolean> {
   let count = 0;
   for await (const { rows } of scan(router, rowsOfSpace(space), {}, { keysOnly: true }))
     if ((count += rows.length) > rowsMax) return true;

@@ -101,8 +101,11 @@ class TurnChange {
       return { ...state, isEnding: false, builds: compared.includes(index) && !isSuperseded ? builds : [] };
     });
     await this.#step(false, own);
-    const isBack = (index: Index): boolean => recordedOf(before, index)?.former?.includes(index.build) === true;
-    if (this.#purpose === 'write' && this.#indexes.some((index) => isBack(index) || index.source.isPartial === true)) {
+    const isBack = (index: Index): boolean => {
+      const { builds, former = [] } = recordedOf(before, index) as RecordedIndex;
+      return !hasBuild(builds, index.build) && hasBuild([...builds, ...former].map(inAllProcesses), index.build);
+    };
+    if (this.#purpose === 'write' && this.#indexes.some(isBack)) {
       const problem = `Builds of the index functions of space ${inspect(this.#space.name)} take turns, which delays their writes.`;
       writerOf(this.#router, this.#space).warnOnce('turns', `${problem} ${statementAdvice}`);
     }

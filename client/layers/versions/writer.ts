@@ -46,6 +46,8 @@ export class SpaceWriter {
   mayReadRows = true;
   mayReadIndexes = true;
   readonly repeated = new Map<EncodedKey, Set<RepeatedWrite>>();
+  /** For build-notices.ts. */
+  announcedVersion = 0;
   /** For turns.ts. */
   readonly turnChanges = new Map<string, Promise<SpaceRecord>>();
   readonly #router: Router;

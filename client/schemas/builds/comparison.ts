@@ -132,7 +132,8 @@ class Comparison {
       for await (const changed of changedKeys(this.#router, keys, agreed, moment)) {
         const rows =
           keys === this.#rows ? changed : this.#pointers(await this.#read(changed, agreed)).map(({ row }) => row);
-        const found = await this.#missed(await this.#read(rows, moment), moment);
+        let found = await this.#missed(await this.#read(rows, moment), moment);
+        if (keys === this.#entries) found ??= await this.#surplus(await this.#read(changed, moment), moment);
         if (found !== undefined) return found;
       }
     return undefined;

@@ -54,7 +54,7 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
     return new RowCheck(db, target.space, { calls, dropFields, afterPage }).run();
   }
   if (record.version === 0) await reserveNames(routerOf(db), defined, calls);
-  const migration = new Migration(db, target, { calls, dropFields, onProgress });
+  const migration = new Migration(db, target, { calls, dropFields, onProgress, sameIndexes: purpose === 'state' });
   const { counts } = migration;
   return reportingProgress(
     async () => {

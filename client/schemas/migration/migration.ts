@@ -41,6 +41,7 @@ import { routerOf } from '../../router-of.ts';
 import type { Transaction, VersionedValue } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { RangeFlag } from '../../wire/messages/range-messages.ts';
+import { requireDeployedBuild } from '../../layers/versions/build-notices.ts';
 import { inTurn } from '../../layers/versions/turns.ts';
 import { finished, inForce, requireCompatible } from '../compatibility.ts';
 import { droppedFieldError, refusalOf, RowCheck } from './check-rows.ts';
@@ -63,6 +64,7 @@ import { targetOf, type Target } from './target.ts';
 export interface MigrationOptions {
   readonly calls: OperationOptions;
   readonly dropFields: readonly string[];
+  readonly sameIndexes: boolean;
   readonly onProgress: ((progress: MigrateProgress) => void) | undefined;
 }
 
@@ -182,9 +184,11 @@ export class Migration {
 
   /** `begun` is set if a process has checked the rows. */
   async #putIntoForce(record: SpaceRecord, begun: Progress | undefined): Promise<void> {
-    const [space, { calls }] = [this.#space, this.#options];
+    const [space, { calls, sameIndexes }] = [this.#space, this.#options];
     const built = begun?.built ?? (await this.#check());
     if (built === undefined) return;
+    const next = inForce(space, record, statusAtStart, built, sameIndexes);
+    if (begun === undefined) await requireDeployedBuild(this.#router, space, record, next);
     const dropped = await removedIndexes(this.#db, space, calls);
     const mayBeTrusted = await this.#commit(record.version, async (tx) => {
       const [stored, states] = await Promise.all([tx.get<Progress | undefined>(this.#key), statesIn(tx, space.name)]);
@@ -192,7 +196,7 @@ export class Migration {
       if (stored?.version !== this.#version) tx.set(this.#key, this.#newProgress(built, dropped));
       // An index in force that has no state yet could be marked as built by the first write to an empty space.
       const names = [...built, ...dropped, ...this.#unserved(states), ...this.#lacking(record)];
-      const wasNarrowed = closeToOlderVersions(tx, space, states);
+      const wasNarrowed = closeToOlderVersions(tx, space, states, next);
       closeIndexes(tx, space.name, states, { names, version: this.#version });
       return wasNarrowed || names.some((name) => states.has(name));
     });
@@ -200,7 +204,7 @@ export class Migration {
     // The process that has begun may have stopped before the readers of tenants could see its states.
     await this.#awaitReaders(mayBeTrusted || (space.tenant !== undefined && begun !== undefined));
     const raised = (current: SpaceRecord): SpaceRecord | undefined =>
-      current.version === record.version ? inForce(space, current, statusAtStart, built) : undefined;
+      current.version === record.version ? inForce(space, current, statusAtStart, built, sameIndexes) : undefined;
     await changeRecord(this.#router, space.name, raised, calls);
   }
 

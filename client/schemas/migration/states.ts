@@ -1,6 +1,7 @@
 /** Reads and changes the states of all indexes of a space. */
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { featureFamily } from '../../keys/feature-keys.ts';
+import { hasBuild } from '../../keys/identity/build.ts';
 import {
   isBuiltState,
   isClosedState,
@@ -50,7 +51,12 @@ export function closeIndexes(
 }
 
 /** A function with another source may differ for rows to come, although it does not for the present ones. Returns whether there is one. */
-export function closeToOlderVersions(tx: Transaction, space: SpaceDefinition, states: States): boolean {
+export function closeToOlderVersions(
+  tx: Transaction,
+  space: SpaceDefinition,
+  states: States,
+  next: SpaceRecord,
+): boolean {
   let hasClosed = false;
   for (const index of space.indexes) {
     const state = states.get(index.name);
@@ -58,7 +64,12 @@ export function closeToOlderVersions(tx: Transaction, space: SpaceDefinition, st
     const [isServed, isOther] = [serves(state, { space, index }), isOfOtherBuild(state, { space, index })];
     if (isServed && !isOther) continue;
     const since = isServed ? state.since : schemaVersionFor(space).version;
-    tx.set(index.stateKey, { ...state, since, builds: isOther ? [] : state.builds });
+    const writers = next.indexes.find(({ name }) => name === index.name)?.builds;
+    tx.set(index.stateKey, {
+      ...state,
+      since,
+      builds: state.builds.filter((build) => !isOther || hasBuild(writers, build)),
+    });
     hasClosed = true;
   }
   return hasClosed;

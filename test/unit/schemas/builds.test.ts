@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { featurePrefix, space, tenant } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
-import { readRecord } from '../../../client/schemas/records.ts';
+import { changeRecord, readRecord } from '../../../client/schemas/records.ts';
 import { outdated, run, warningsOf } from './programs.ts';
 
 const notBuilt = { code: 'index-not-built' };
@@ -125,6 +125,74 @@ describe.each([
     }),
   );
 
+  it('notices an entry too many among the changes', () =>
+    run(async ({ db }) => {
+      await set(db, define(onlyUntagged), 'ann');
+      await set(db, define(plain), 'bob+shop');
+      await expect(count(db, define(onlyUntagged), 'bob+shop')).rejects.toMatchObject(notBuilt);
+    }));
+
+  it('leaves no entry behind when a build deletes a row on which it differs', () =>
+    run(async ({ db }) => {
+      await set(db, define(plain), 'bob+shop');
+      const isDeleted = await db.delete(at(define(withoutTag))('bob+shop')).then(
+        () => true,
+        () => false,
+      );
+      expect(await count(db, define(plain), 'bob+shop')).toBe(isDeleted ? 0 : 1);
+    }));
+
+  it('fences a build after millions of turns', () =>
+    run(async ({ db, cluster }) => {
+      await set(db, define(withoutTag), 'ann');
+      await changeRecord(routerOf(db), name, (now) => ({ ...now, turn: 2 ** 24 - 2 }));
+      await set(await cluster.connect(), define(plain), 'bob+shop');
+      await expect(set(db, define(withoutTag), 'bob')).rejects.toMatchObject(outdated());
+    }));
+
+  it.each([
+    ['a cache', (cache) => (mail) => (cache[mail] ??= mail.trim())],
+    ['a bound helper', () => plain.bind(null)],
+  ])('warns the first process of %s, and one statement covers later processes and versions', (_, helperOf) =>
+    run(async ({ db, cluster }) => {
+      const warnings = warningsOf(db);
+      await set(db, define(helperOf({})), 'ann');
+      expect(warnings).toEqual([expect.stringContaining('sameIndexes')]);
+      await db.migrate(define(helperOf({ a: 'a' })), { sameIndexes: true });
+      await db.migrate(define(helperOf({ b: 'b' }), 2));
+      const other = await cluster.connect();
+      const later = warningsOf(other);
+      await set(other, define(helperOf({ c: 'c' }), 2), 'bob');
+      expect([await turnOf(db, name), later]).toEqual([undefined, []]);
+    }),
+  );
+
+  it('takes no turn in a rolling deployment', () =>
+    run(async ({ db, cluster }) => {
+      for (const version of [1, 2, 1]) await set(await cluster.connect(), define(plain, version), 'ann');
+      expect(await turnOf(db, name)).toBeUndefined();
+      await db.migrate(define(plain, 2));
+      await set(await cluster.connect(), define(plain, 2), 'bob');
+      expect(await turnOf(db, name)).toBeUndefined();
+    }));
+
+  it('lets the application work throughout a migration in another build, with the statement', () =>
+    run(async ({ db, cluster, sleep }) => {
+      const app = define(plain, 2);
+      for (const each of [define(plain), app]) await set(db, each, 'ann');
+      let isDone = false;
+      const migrating = (await cluster.connect())
+        .migrate(define(reworded, 2), { sameIndexes: true })
+        .finally(() => (isDone = true));
+      for (let i = 0; !isDone; i++, await sleep(100)) {
+        await set(db, app, `u${i}`);
+        expect(await count(db, app, `u${i}`)).toBe(1);
+      }
+      await migrating;
+      await set(db, app, 'bob');
+      expect(await turnOf(db, name)).toBeUndefined();
+    }));
+
   it('names the remedy at the timeout, and finishes the change of turn', () =>
     run(async ({ db, sleep }) => {
       await set(db, define(plain), 'ann');
@@ -201,6 +269,38 @@ it('compares all rows when the history no longer has the changes', () =>
       expect(await db.count(changed.by.mail.equals('u1'))).toBe(1);
     },
     { history: { windowMs: 2_000 } },
+  ));
+
+it('refuses to migrate a large space in another build than the application’s, without the statement', () =>
+  run(
+    async ({ db, sleep }) => {
+      const [app, script] = [plain, reworded].map((tidy) =>
+        space('user', { version: 1, by: { mail: (u) => u.mail && tidy(u.mail) } }),
+      );
+      await db.setMany(Array.from({ length: 10_001 }, (_, i) => [['user', i], {}]));
+      await db.set(app(1), { mail: 'ann' });
+      await sleep(1_000);
+      await expect(db.migrate(script)).rejects.toThrow('--same-indexes');
+      await db.set(['user', 2], {});
+      await db.migrate(script, { sameIndexes: true });
+      await db.set(app(2), { mail: 'bob' });
+      expect(await turnOf(db, 'user')).toBeUndefined();
+    },
+    { nodes: 1 },
+  ));
+
+it('compares all rows while version 1 is adopted, unless it names the index', () =>
+  run(
+    async ({ db }) => {
+      const user = (options) => space('user', { by: { mail: (u) => u.mail }, ...options });
+      await db.set(user()(-1), { mail: 'ann' });
+      await db.setMany(Array.from({ length: 22_001 }, (_, i) => [['user', i], i < 22_000 ? {} : { mail: 'bob' }]));
+      await expect(db.count(user({ version: 1 }).by.mail.equals('bob'))).rejects.toMatchObject(notBuilt);
+      expect(
+        await db.count(user({ version: 1, migrations: { 1: { keepsIndexes: ['mail'] } } }).by.mail.equals('ann')),
+      ).toBe(1);
+    },
+    { nodes: 1 },
   ));
 
 it('refuses lookups only in the indexes that differ', () =>

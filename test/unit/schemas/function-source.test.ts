@@ -23,7 +23,6 @@ it.each([
   ],
   ['return (u) => (u.gone ? undefined : true)', 'return e=>!e.gone||void 0'],
   ['return (u) => { const s = []; if (u.a) { s.push(1); } return s; }', 'return e=>{let t=[];e.a&&t.push(1);return t}'],
-  ['return ({ tags, id }) => tags.map((id) => id) + id', 'return e=>e.tags.map(e=>e)+e.id'],
   ['return (u) => { if (!u.a || u.b !== "x") { return; } return u.c; }', 'return e=>e.a&&"x"===e.b?e.c:void 0'],
   ['return (u) => { const parts = u.a.split("@"); return parts[1]; }', 'return e=>e.a.split("@")[1]'],
   [
@@ -40,6 +39,14 @@ it.each([
   ['!(u.a < 1) ? 1 : 2', 'u.a >= 1 ? 1 : 2'],
   ['(!u.a ?? u.b) ? 1 : 2', 'u.a && !u.b ? 2 : 1'],
   ['"a" + u.a', 'u.a + "a"'],
+  ['u.split(RegExp(String.raw`\\s`))', 'u.split(RegExp(String.raw`s`))'],
+  ['(({ length }) => u.pop() + length)(u)', '((a) => u.pop() + a.length)(u)'],
+  [
+    '{ for (var i of [1, 2]) u.push(() => i); return u[0](); }',
+    '{ for (let i of [1, 2]) u.push(() => i); return u[0](); }',
+  ],
+  ['typeof { get a() { return 1; } }.a', 'typeof { a() { return 1; } }.a'],
+  ['[...(function* () { return u; })()]', '[...(function () { return u; })()]'],
   ['1 < u.a', 'u.a < 1'],
   ['u.a == 1', 'u.a === 1'],
 ])('tells %s from %s', (a, b) => expect(buildOf(`return (u) => ${a}`)).not.toEqual(buildOf(`return (u) => ${b}`)));
@@ -80,6 +87,19 @@ it.each([
   'return (u) => u.a + this.n',
   'const rules = new (class { #n = K; add(a) { return a + this.#n; } })(); return (u) => rules.add(u.a)',
 ])('knows that it cannot read all of %s', (program) => expect(of(program).isPartial).toBe(true));
+
+it('reads all of z.stringbool()', () => {
+  const [yes, on] = ['yes', 'on'].map((word) =>
+    sourceHashesOf((u) => u.a, z.object({ a: z.stringbool({ truthy: [word] }) })),
+  );
+  expect([yes.isPartial, yes.state === on.state]).toEqual([undefined, false]);
+});
+
+it('gives a statement one hash, wherever a cache makes the description end', () => {
+  const program =
+    'const cache = Array.from({ length: 400 }, (_, i) => i < K ? () => 1 : () => []); return (u) => (cache[u.a] ??= u.a)';
+  expect(of(program, 1)).toMatchObject({ stable: of(program, 2).stable, isPartial: true });
+});
 
 const cut = (n) => (text) => text.slice(n);
 it.each([

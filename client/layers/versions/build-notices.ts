@@ -1,0 +1,56 @@
+/** Makes it known that builds would take turns, before they do. */
+import type { Router } from '../../connection/routing.ts';
+import type { SpaceRecord } from '../../formats/space-record.ts';
+import { inspect } from '../../inspect.ts';
+import { hasBuild } from '../../keys/identity/build.ts';
+import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
+import { routersOfCommands } from '../../router-of.ts';
+import { deployedBuilds, outdated, withDeployed } from '../../schemas/compatibility.ts';
+import { changeRecord } from '../../schemas/records.ts';
+import { isLarge } from './command-turns.ts';
+import { writerOf } from './writer.ts';
+
+/** A developer with one process would otherwise learn of it in production. */
+export function warnOfOwnBuild(router: Router, space: SpaceDefinition, { indexes, version }: SpaceRecord): void {
+  for (const index of space.indexes) {
+    const same = indexes.find(({ name }) => name === index.name)?.same;
+    if (
+      !index.variesByProcess ||
+      hasBuild(same, index.build) ||
+      space.versioning?.namesIndex(index.name, version) === true
+    )
+      continue;
+    writerOf(router, space).warnOnce(
+      'own build',
+      `The function of the ${index.label} has a cache, or parts that this runtime cannot read. So the processes of this program ` +
+        'can count as different builds, which compare all rows and take turns to write. Simplify the function, ' +
+        'or call db.migrate(space, { sameIndexes: true }) once for each database.',
+    );
+  }
+}
+
+/** Tells a later migration which build runs its version. No write depends on that, so none waits for it or fails with it. */
+export function announceBuild(router: Router, space: SpaceDefinition, record: SpaceRecord): void {
+  const [writer, { version }] = [writerOf(router, space), schemaVersionFor(space)];
+  if (writer.announcedVersion >= version || routersOfCommands.has(router) || withDeployed(space, record) === undefined)
+    return;
+  writer.announcedVersion = version;
+  changeRecord(router, space.name, (now) => withDeployed(space, now)).catch(() => {});
+}
+
+/** @throws (rejects with) DtpError `space-outdated` if the application could not quickly take the turn that `next` gives to a migration. */
+export async function requireDeployedBuild(
+  router: Router,
+  space: SpaceDefinition,
+  record: SpaceRecord,
+  next: SpaceRecord,
+): Promise<void> {
+  const index = next.indexes.find(({ name, builds }) =>
+    deployedBuilds(space, record, name).some((each) => !hasBuild(builds, each)),
+  )?.name;
+  if (index === undefined || !(await isLarge(router, space))) return;
+  const problem = `the application has another build of the index ${inspect(index)}, whose writes would wait for a comparison of all rows`;
+  const advice =
+    'Migrate with the application’s own build. If the functions are the same, pass { sameIndexes: true } or --same-indexes.';
+  throw outdated(space, problem, advice, { index });
+}
