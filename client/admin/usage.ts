@@ -57,7 +57,7 @@ export interface Usage extends Size {
 const optionNames = { space: true, tenant: true, families: true, onProgress: true, timeoutMs: true, signal: true };
 const levelOfOwnRights = 6;
 
-const isUnder = (prefix: EncodedKey, key: EncodedKey): boolean =>
+export const isUnder = (prefix: EncodedKey, key: EncodedKey): boolean =>
   key.startsWith(prefix) && key.charCodeAt(prefix.length) !== 0xff;
 
 export async function usage(router: Router, options: UsageOptions = {}): Promise<Usage> {

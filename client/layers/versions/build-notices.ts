@@ -1,8 +1,10 @@
 /** Makes it known that builds would take turns, before they do. */
+import { isUnder, rightsOf } from '../../admin/usage.ts';
 import type { Router } from '../../connection/routing.ts';
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { hasBuild } from '../../keys/identity/build.ts';
+import { encodePrefix } from '../../keys/prefix.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { routersOfCommands } from '../../router-of.ts';
 import { deployedBuilds, outdated, withDeployed } from '../../schemas/compatibility.ts';
@@ -35,7 +37,13 @@ export function announceBuild(router: Router, space: SpaceDefinition, record: Sp
   if (writer.announcedVersion >= version || routersOfCommands.has(router) || withDeployed(space, record) === undefined)
     return;
   writer.announcedVersion = version;
-  changeRecord(router, space.name, (now) => withDeployed(space, now)).catch(() => {});
+  const announce = async (): Promise<void> => {
+    // A refusal would be an entry in the audit log.
+    const [{ readable }, families] = [await rightsOf(router, {}), encodePrefix([[space.tenant?.name ?? space.name]])];
+    if (readable.some((prefix) => isUnder(prefix, families)))
+      await changeRecord(router, space.name, (now) => withDeployed(space, now));
+  };
+  announce().catch(() => {});
 }
 
 /** @throws (rejects with) DtpError `space-outdated` if the application could not quickly take the turn that `next` gives to a migration. */

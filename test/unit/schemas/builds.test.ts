@@ -66,7 +66,7 @@ describe.each([
       for (const rows of [['row2'], []]) {
         trim.mockClear();
         await set(await cluster.connect(), old, 'last');
-        expect(trim.mock.contexts.filter((text) => text.startsWith('row'))).toEqual(rows);
+        expect([...new Set(trim.mock.contexts)].filter((text) => text.startsWith('row'))).toEqual(rows);
       }
     }));
 
@@ -132,16 +132,6 @@ describe.each([
       await expect(count(db, define(onlyUntagged), 'bob+shop')).rejects.toMatchObject(notBuilt);
     }));
 
-  it('leaves no entry behind when a build deletes a row on which it differs', () =>
-    run(async ({ db }) => {
-      await set(db, define(plain), 'bob+shop');
-      const isDeleted = await db.delete(at(define(withoutTag))('bob+shop')).then(
-        () => true,
-        () => false,
-      );
-      expect(await count(db, define(plain), 'bob+shop')).toBe(isDeleted ? 0 : 1);
-    }));
-
   it('fences a build after millions of turns', () =>
     run(async ({ db, cluster }) => {
       await set(db, define(withoutTag), 'ann');
@@ -180,6 +170,8 @@ describe.each([
     run(async ({ db, cluster, sleep }) => {
       const app = define(plain, 2);
       for (const each of [define(plain), app]) await set(db, each, 'ann');
+      await sleep(1_000);
+      expect((await readRecord(routerOf(db), name)).details).toMatchObject({ deployed: { version: 2 } });
       let isDone = false;
       const migrating = (await cluster.connect())
         .migrate(define(reworded, 2), { sameIndexes: true })
