@@ -27,16 +27,16 @@ export class CommitPaths {
   choose(coordination: Coordination): CommitPath {
     if (this.#alwaysEndorses) return { waitsForAll: false, partner: this.#partnerFor(coordination) ?? null };
     const { id, members, groups, spared } = coordination;
+    const msOf = (member: string): number => (spared.includes(member) ? Infinity : this.#usualMs(member));
     let lastMs = spared.length > 0 ? Number.POSITIVE_INFINITY : 0;
     let firstMs = Number.POSITIVE_INFINITY;
     for (const member of members) {
       lastMs = Math.max(lastMs, this.#expectedMs(member, this.#records.of(member).votes.leastMs));
-      if (member !== id.node && !spared.includes(member)) firstMs = Math.min(firstMs, this.#usualMs(member));
+      if (member !== id.node) firstMs = Math.min(firstMs, msOf(member));
     }
     const limitMs = Math.min(lastMs - knobs.votes.gainMs, lastMs * (1 - knobs.votes.gainShare));
     // Every path needs the vote of another node.
     if (firstMs >= limitMs) return allVotes;
-    const msOf = (member: string): number => (spared.includes(member) ? Infinity : this.#usualMs(member));
     const majoritiesMs = groups.map((group) => majorityMs(group, msOf));
     const twoRoundsMs = Math.max(...majoritiesMs) + (majoritiesMs[0] as number);
     const partner = this.#partnerFor(coordination);
