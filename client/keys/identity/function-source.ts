@@ -22,11 +22,12 @@ const isObject = (value: unknown): value is Variables => Object(value) === value
 const syntaxes = new Map<string, Syntax>();
 const syntaxesMax = 2_000;
 
-function syntaxOf(fn: unknown): Syntax {
+function syntaxOf(fn: unknown, includesThrown = false): Syntax {
   const source = sourceOf(fn);
+  const key = `${includesThrown} ${source}`;
   if (syntaxes.size === syntaxesMax) syntaxes.clear();
-  if (!syntaxes.has(source)) syntaxes.set(source, new Syntax(source));
-  return syntaxes.get(source) as Syntax;
+  if (!syntaxes.has(key)) syntaxes.set(key, new Syntax(source, includesThrown));
+  return syntaxes.get(key) as Syntax;
 }
 
 class Description {
@@ -42,6 +43,8 @@ class Description {
   isPartial = false;
   /** Leaves out all captured values but functions. */
   isOutline = false;
+  includesThrown = false;
+  readsCaughtError = false;
   readonly #seen = new Map<unknown, number>();
   #functions = 0;
 
@@ -70,7 +73,8 @@ class Description {
   #function(fn: () => unknown): void {
     if (++this.#functions > functionsMax) throw new RangeError('The function has too many helpers.');
     if (isNative(fn) && /^\w+$/.test(fn.name)) return void this.code.push(`native ${fn.name}`);
-    const { tokens, ownName, mutates, isOpaque, usesThis } = syntaxOf(fn);
+    const { tokens, ownName, mutates, isOpaque, usesThis, readsCaughtError } = syntaxOf(fn, this.includesThrown);
+    this.readsCaughtError ||= readsCaughtError;
     this.hasState ||= mutates;
     this.isPartial ||= isOpaque;
     let scopes: Variables[] | undefined;
@@ -150,8 +154,8 @@ class Description {
   }
 }
 
-function describe(fill: (description: Description) => void, isOutline = false): Description {
-  const description = Object.assign(new Description(), { isOutline, isPartial: isOutline });
+function describe(fill: (description: Description) => void, isOutline = false, includesThrown = false): Description {
+  const description = Object.assign(new Description(), { isOutline, isPartial: isOutline, includesThrown });
   try {
     fill(description);
   } catch {
@@ -159,7 +163,7 @@ function describe(fill: (description: Description) => void, isOutline = false): 
     // Where that happens depends on the contents of caches, but a statement must cover all processes.
     if (!isOutline) return describe(fill, true);
   }
-  return description;
+  return description.readsCaughtError && !includesThrown && !isOutline ? describe(fill, false, true) : description;
 }
 
 /** `warmUp` calls the function, because libraries initialize themselves at their first use, and because that shows a cache. */

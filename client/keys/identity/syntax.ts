@@ -57,6 +57,9 @@ export class Syntax {
   usesThis = false;
   /** It depends on something that no variable shows. */
   isOpaque = false;
+  readsCaughtError = false;
+  readonly #includesThrown: boolean;
+  readonly #caught = new Set<object | undefined>();
   readonly #root: AnyNode | undefined;
   readonly #numbers = new Map<object, number>();
   /** Local variables that hold a new object, and so no cache. */
@@ -65,7 +68,8 @@ export class Syntax {
   readonly #functions: (object | undefined)[] = [];
   #argument: object | undefined;
 
-  constructor(source: string) {
+  constructor(source: string, includesThrown: boolean) {
+    this.#includesThrown = includesThrown;
     const root = (this.#root = parsed(source));
     this.ownName = (root as FunctionNode | undefined)?.id?.name;
     if (root === undefined) this.tokens.push(source);
@@ -85,8 +89,8 @@ export class Syntax {
     // Compilers call an imported function as `(0, module.name)()`.
     if (node.type === 'SequenceExpression' && node.expressions.length === 2 && node.expressions[0]?.type === 'Literal')
       return this.#visit(node.expressions[1] as AnyNode, scope, isCalled);
-    // The wording of an error gives no row another entry.
-    if (node.type === 'ThrowStatement') return void this.tokens.push(node.type);
+    // The wording of an error gives no row another entry, unless the code catches and reads it.
+    if (node.type === 'ThrowStatement' && !this.#includesThrown) return void this.tokens.push(node.type);
     if (node.type === 'VariableDeclarator' && node.init) return this.#declaration(node.id, node.init, scope);
     this.usesThis ||= node.type === 'ThisExpression' || node.type === 'Super';
     if (node.type === 'ThisExpression') this.tokens.push(`of ${this.#functions.indexOf(scope.get('arguments'))}`);
@@ -94,7 +98,9 @@ export class Syntax {
       node.type === 'AssignmentExpression' ? node.left : node.type === 'UpdateExpression' ? node.argument : null;
     this.mutates ||= target !== null && !this.#isLocal(target, scope);
     const caught = node.type === 'CatchClause' ? namesIn(node.param) : [];
-    this.#parts(node, opensScope.test(node.type) ? within(scope, [...caught, ...declaredIn(node, false)]) : scope);
+    const inner = opensScope.test(node.type) ? within(scope, [...caught, ...declaredIn(node, false)]) : scope;
+    for (const name of caught) this.#caught.add(inner.get(name));
+    this.#parts(node, inner);
   }
 
   #isLocal(target: AnyNode, scope: Scope): boolean {
@@ -177,6 +183,8 @@ export class Syntax {
       this.isOpaque ||= base.name === 'eval';
       if (local === undefined) return void this.tokens.push({ name: base.name, path, isCalled });
       if (local === this.#argument) this.fields.push(isCalled ? path.slice(0, -1) : path);
+      // Its declaration is one mention, so the second shows a use.
+      this.readsCaughtError ||= this.#caught.has(local) && this.#numbers.has(local);
       if (!this.#numbers.has(local)) this.#numbers.set(local, this.#numbers.size);
       this.tokens.push(`local ${this.#numbers.get(local)}`);
     } else this.#visit(base, scope);

@@ -53,6 +53,7 @@ it.each([
 
 it.each([
   'const limit = K; return (u) => u.age > limit',
+  'const check = (u) => { throw new Error("code K"); }; return (u) => { try { check(u); } catch (e) { return e.message; } }',
   'const table = { Oslo: [K] }; return (s) => table[s.city]',
   'const table = new Map([[1, new Date(K)]]); return (s) => table.get(s.city)',
   'const cut = (s) => s.replace(/K/, ""), tidy = (s) => cut(s); return (u) => tidy(u.a)',
