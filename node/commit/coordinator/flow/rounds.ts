@@ -48,6 +48,8 @@ interface Round {
   readonly parts: Set<readonly Group[]>;
   /** The transactions whose callers are expected to send again. */
   transactions: number;
+  /** How many transactions were queued for the next round when this round's first was answered; null until then. */
+  queuedAtFirstAnswer: number | null;
 }
 
 export class Rounds {
@@ -125,6 +127,7 @@ export class Rounds {
       return;
     }
     this.#underWay -= transactions;
+    round.queuedAtFirstAnswer ??= this.#transactions;
     if (!isAnswered) round.transactions -= transactions;
     if (round.parts.size === 0 && round === this.#awaited && !this.#isLeaving) this.#ended(round, tookMs);
   }
@@ -142,7 +145,14 @@ export class Rounds {
 
   #leave(): void {
     const { nowMs, peers, crowdMin } = this.#options;
-    const round: Round = { sinceMs: nowMs(), size: 0, undecided: new Set(), parts: new Set(), transactions: 0 };
+    const round: Round = {
+      sinceMs: nowMs(),
+      size: 0,
+      undecided: new Set(),
+      parts: new Set(),
+      transactions: 0,
+      queuedAtFirstAnswer: null,
+    };
     this.#stopWaiting();
     this.#awaited = round;
     this.counters.rounds++;
@@ -156,10 +166,13 @@ export class Rounds {
     this.#wait(knobs.sharing.transactionsMax, this.#limitMs, () => this.#overdue(round));
   }
 
-  #ended({ transactions }: Round, tookMs: number): void {
+  #ended({ transactions, queuedAtFirstAnswer }: Round, tookMs: number): void {
     this.#awaited = null;
     if (transactions < this.#options.crowdMin) return this.#stopWaiting();
-    const wanted = Math.min(knobs.sharing.transactionsMax, knobs.sharing.callersShare * transactions);
+    const wanted = Math.min(
+      knobs.sharing.transactionsMax,
+      (queuedAtFirstAnswer ?? 0) + knobs.sharing.callersShare * transactions,
+    );
     this.#wait(wanted, Math.min(knobs.sharing.callersMsMax, tookMs), () => this.#stopWaiting());
   }
 
