@@ -71,9 +71,13 @@ export class Versioning implements SchemaVersion {
     );
   }
 
-  /** Whether `keepsIndexes` names the index after version `from`. Its function may then differ, as after a field was renamed. */
+  /**
+   * Whether `keepsIndexes` names the index in each version after `from`. Its function may then differ, as after a field was renamed.
+   * A version that does not name it may be the one that has changed its values.
+   */
   namesIndex(name: string, from: number): boolean {
-    return this.#steps.some(({ version, keepsIndexes }) => version > from && keepsIndexes.includes(name));
+    const naming = this.#steps.filter(({ version, keepsIndexes }) => version > from && keepsIndexes.includes(name));
+    return naming.length > 0 && naming.length === this.version - from;
   }
 
   /** Whether a removed function stops all rows before this version. */

@@ -197,7 +197,9 @@ export function requireKept(space: SpaceDefinition, indexes: readonly IndexInFor
     const change = changeOfIndex(space, old, from);
     if (change === undefined || space.deletedIndexes?.includes(old.name) === true) continue;
     const mayBeKept = space.indexes.some(({ name, isUnique }) => name === old.name && isUnique === old.unique);
-    const alternative = mayBeKept ? ' If every row keeps its values in the index, list it in keepsIndexes.' : '';
+    const alternative = mayBeKept
+      ? ' If every row keeps its values in the index, list it in keepsIndexes of each later version.'
+      : '';
     const problem = `version ${from} with the index ${inspect(old.name)} is in force, and ${change}`;
     throw outdated(space, problem, `Run db.migrate(space) first.${alternative}`, { inForce: from, index: old.name });
   }

@@ -37,6 +37,20 @@ describe.each([
       expect(await count(db, define(plain), 'bob+shop')).toBe(1);
     }));
 
+  it('relies on keepsIndexes only if each version since the one in force has it', () =>
+    run(async ({ db }) => {
+      const kept = { keepsIndexes: ['mail'] };
+      const third = (normalize, migrations) =>
+        (name === 'user' ? space : tenant('org').space)('user', { ...optionsOf(normalize, 3), migrations });
+      await set(db, define(plain), 'ann');
+      for (const changed of [third(withoutTag, { 2: kept }), third(withoutTag, { 3: kept })]) {
+        await expect(set(db, changed, 'bob+shop')).rejects.toMatchObject(outdated());
+        await expect(count(db, changed, 'bob')).rejects.toMatchObject(notBuilt);
+      }
+      await set(db, third(reworded, { 2: kept, 3: kept }), 'bob');
+      expect(await count(db, define(plain), 'bob')).toBe(1);
+    }));
+
   it('lets two builds overlap without a failed call, in turns until they are stated to be the same', () =>
     run(async ({ db, cluster, sleep }) => {
       const [old, next, other] = [define(plain), define(reworded), await cluster.connect()];
