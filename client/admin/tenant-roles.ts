@@ -1,4 +1,5 @@
 /** Roles that are limited to tenants. */
+import { rightsOf } from '../connection/own-rights.ts';
 import type { Router } from '../connection/routing.ts';
 import { spaceIdOf, spaceIdOfKey, type SpaceId } from '../formats/space-record.ts';
 import { inspect } from '../inspect.ts';
@@ -10,7 +11,6 @@ import { tenant } from '../keys/tenant.ts';
 import { invalid, type OperationOptions } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { levelOfSchemaVersions } from '../wire/messages/space-messages.ts';
-import { rightsOf } from './usage.ts';
 
 type Prefixes = Partial<Record<'read' | 'write', readonly Prefix[] | undefined>> & {
   readonly tenants?: readonly string[] | undefined;

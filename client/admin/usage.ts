@@ -1,4 +1,5 @@
 /** `db.usage`: finds out what fills the database, by reading all keys that the caller may read. */
+import { isUnder, rightsOf } from '../connection/own-rights.ts';
 import type { Router } from '../connection/routing.ts';
 import { isIndexKey } from '../formats/space-record.ts';
 import { tenantIdOf, tenantMark } from '../formats/tenant-keys.ts';
@@ -14,13 +15,9 @@ import { Pager } from '../ranges/pages.ts';
 import { TenantSpans } from '../ranges/tenant-spans.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
-import { addNames, fieldsOf } from '../wire/messages/fields.ts';
-import { Tag, type Message, type StatusIs } from '../wire/messages/messages.ts';
 import { RowReader } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import { keyRange } from '../wire/placement/key-range.ts';
-import { NodeCall } from './node-call.ts';
-import { retryRequest } from './retry-request.ts';
 import { listedMax, UsageTally } from './usage-tally.ts';
 import type { FamilyUsage, FeatureUsage, IndexUsage, Size, SpaceUsage, TenantUsage } from './usage-tally.ts';
 
@@ -55,10 +52,6 @@ export interface Usage extends Size {
 }
 
 const optionNames = { space: true, tenant: true, families: true, onProgress: true, timeoutMs: true, signal: true };
-const levelOfOwnRights = 6;
-
-export const isUnder = (prefix: EncodedKey, key: EncodedKey): boolean =>
-  key.startsWith(prefix) && key.charCodeAt(prefix.length) !== 0xff;
 
 export async function usage(router: Router, options: UsageOptions = {}): Promise<Usage> {
   checkOptions(options, optionNames, 'the options of usage');
@@ -129,24 +122,6 @@ function within(wanted: readonly EncodedKey[], readable: readonly EncodedKey[]):
   for (const prefix of common.sort())
     if (prefixes.length === 0 || !isUnder(prefixes.at(-1) as EncodedKey, prefix)) prefixes.push(prefix);
   return prefixes;
-}
-
-/** Older nodes do not tell a user's rights. The scan then fails unless the user may read all of it. */
-export function rightsOf(
-  router: Router,
-  options: OperationOptions,
-): Promise<{ readable: EncodedKey[]; tenantNames: Set<string> }> {
-  return retryRequest(router, options, async ({ failures, inTime }) => {
-    const live = router.members.map(({ peer }) => peer).filter(({ session }) => session !== null);
-    const able = live.filter(({ session }) => (session?.peer.level ?? 0) >= levelOfOwnRights);
-    const peer = able[failures % able.length];
-    if (live.length === 0) throw new DtpError('unreachable', 'No node is connected.');
-    if (peer === undefined) return { readable: [''], tenantNames: new Set<string>() };
-    const compose = (request: number): Message => addNames<Message>([Tag.status, request], { rights: true });
-    const answer = await new NodeCall<StatusIs>(router, inTime(3_000), peer.id, compose, Tag.statusIs, null).begin();
-    const { read, tenants } = fieldsOf(answer).status as { read: string[]; tenants: string[] };
-    return { readable: read.map((hex) => Buffer.from(hex, 'hex').toString('latin1')), tenantNames: new Set(tenants) };
-  });
 }
 
 /** Each page reads current data, so the scan needs no history. The nodes slow bulk reads down while they have other work. */

@@ -1,5 +1,5 @@
 /** Makes it known that builds would take turns, before they do. */
-import { isUnder, rightsOf } from '../../admin/usage.ts';
+import { isUnder, rightsOf } from '../../connection/own-rights.ts';
 import type { Router } from '../../connection/routing.ts';
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';

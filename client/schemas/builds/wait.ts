@@ -3,11 +3,10 @@ import { Call } from '../../connection/call.ts';
 import type { Router } from '../../connection/routing.ts';
 import { inspect } from '../../inspect.ts';
 import type { OperationOptions } from '../../options.ts';
-import type { Transaction } from '../../transaction/transaction.ts';
 import { statementAdvice } from './comparison.ts';
 
 /** The wait ends before the transaction does, whose own error would not name the remedy. */
-export function withinAttempt(tx: Transaction): OperationOptions {
+export function withinAttempt(tx: { attempt(): { remainingMs: number; signal: AbortSignal } }): OperationOptions {
   const { remainingMs, signal } = tx.attempt();
   return { timeoutMs: Math.max(1, Math.floor(0.95 * remainingMs)), signal };
 }
