@@ -263,7 +263,7 @@ describe.each([
   });
 });
 
-it('compares all rows when the history no longer has the changes', () =>
+it('compares all rows when the history lacks the changes', () =>
   run(
     async ({ db, sleep }) => {
       const [old, changed] = [plain, withoutTag].map((each) => space('user', optionsOf(each)));
