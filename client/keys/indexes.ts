@@ -79,8 +79,8 @@ export class Index {
   readonly stateKey: readonly KeyPart[];
   /** About the index function. A definition has no handle, so the next one that uses it emits this. @internal */
   warning: string | undefined;
-  /** The application's function, and the schema whose output it gets. @internal */
-  given: { readonly fn: unknown; readonly schema: unknown } | undefined;
+  /** The application's function, the schema whose output it gets, and their version. @internal */
+  given: { readonly fn: unknown; readonly schema: unknown; readonly version: number | undefined } | undefined;
   /** @internal */
   tenant: TenantPlace | undefined;
   /** @internal */
@@ -128,7 +128,9 @@ export class Index {
 
   /** @internal */
   get build(): string {
-    return (this.#build ??= this.isOfTable ? '' : buildNameOf(this.source, this.given?.fn, this.given?.schema));
+    return (this.#build ??= this.isOfTable
+      ? ''
+      : buildNameOf(this.source, this.given?.fn, this.given?.schema, this.given?.version));
   }
 
   /** The entries of a row, by encoded key. @throws DtpError `value-invalid`, with the function's error as its cause. */
@@ -250,6 +252,7 @@ export function indexesOf(
   unique: unknown = [],
   passKey?: unknown,
   schema?: unknown,
+  version?: number,
 ): Index[] {
   if (passKey !== undefined && typeof passKey !== 'boolean') throw invalid('passKey', 'true or false', passKey);
   if (!isPlainObject(by)) throw invalid('by', 'an object with a function for each index', by);
@@ -262,7 +265,7 @@ export function indexesOf(
     const warn = (message: string): void => void (index.warning = message);
     const fn = withKeyArgument(valuesOf as (value: unknown) => IndexValue, passKey, labelOf(space, name), warn);
     const index = new Index(space, name, fn, unique.includes(name));
-    index.given = { fn: valuesOf, schema };
+    index.given = { fn: valuesOf, schema, version };
     return index;
   });
 }

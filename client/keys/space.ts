@@ -319,7 +319,7 @@ function define(
     throw invalid('migrate', 'either this or migrations, which can convert the same rows,', migrate);
   if (migrations !== undefined && version === undefined)
     throw invalid('version', 'a number, in a space with migrations,', version);
-  const indexes = indexesOf(name, by, unique, passKey, schema);
+  const indexes = indexesOf(name, by, unique, passKey, schema, version);
   if (tenant !== undefined) placeInTenants(indexes, tenant, options.global);
   const names = indexes.map((index) => index.name);
   const versioning = version === undefined ? undefined : new Versioning(name, version, migrations, names);

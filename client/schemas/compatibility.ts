@@ -1,7 +1,7 @@
 /** Compares a versioned definition with the record of its space, and makes the record that puts it into force. */
 import type { MigrationProgress, RecordedIndex, SpaceRecord } from '../formats/space-record.ts';
 import { inspect } from '../inspect.ts';
-import { hasBuild, inAllProcesses } from '../keys/identity/build.ts';
+import { coversAllProcesses, hasBuild, inAllProcesses, statementOn } from '../keys/identity/build.ts';
 import { isEditedSource, isKeptSource } from '../keys/identity/function-source.ts';
 import type { Index } from '../keys/indexes.ts';
 import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../keys/space.ts';
@@ -61,7 +61,12 @@ const sameBuildsMax = 16;
 
 /** Gives the turn to a build, and to those that are stated to be the same. */
 export function withWriter(index: RecordedIndex, build: string, stated: readonly string[] = []): RecordedIndex {
-  const same = [...new Set([...stated, ...(index.same ?? [])])].slice(0, sameBuildsMax);
+  // An earlier statement on other builds says nothing about these.
+  const isRelated =
+    stated.length === 0 ||
+    index.same?.some((each) => hasBuild(stated, each)) === true ||
+    stated.some((each) => hasBuild(index.same, each));
+  const same = [...new Set([...stated, ...(isRelated ? (index.same ?? []) : [])])].slice(0, sameBuildsMax);
   return { ...index, same, builds: hasBuild(same, build) ? same : [build] };
 }
 
@@ -86,8 +91,14 @@ export function inForce(
     const same = hasBuild(old?.same, build) ? (old?.same ?? []) : [];
     const isKept = !rebuilt.includes(index.name);
     const isStated = sameIndexes || (isKept && space.versioning?.namesIndex(index.name, current.version) === true);
-    const stated = [build, ...deployedBuilds(space, current, index.name), ...(isKept ? (old?.builds ?? []) : [])];
-    return withWriter({ ...index, same }, build, isStated ? stated.map(inAllProcesses) : []);
+    const own = [build, ...(isStated ? deployedBuilds(space, current, index.name) : [])];
+    const stated = isStated ? [...own, ...(isKept ? (old?.builds ?? []) : [])] : [];
+    // If the processes of the version in force are stated to agree with each other, so do those of the next.
+    const isInherited = isStated
+      ? coversAllProcesses(old?.same, current.version)
+      : hasBuild(old?.same, inAllProcesses(build, current.version));
+    const inherited = isInherited ? own.map((each) => inAllProcesses(each)) : [];
+    return withWriter({ ...index, same }, build, [...inherited, ...(sameIndexes ? statementOn(stated) : stated)]);
   });
   const record = {
     ...current,

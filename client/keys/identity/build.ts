@@ -1,13 +1,37 @@
-/** Names the builds of an index function. Two functions with one name give every row the same entries. */
+/** Names the builds of an index function: `stable/state/version`. Equal first two parts mean equal entries for every row. */
 import type { SourceHashes } from '../../formats/space-record.ts';
 import { tokenOf } from './scopes.ts';
 
-/** A function that cannot be read completely is known to equal only itself. */
-export const buildNameOf = ({ stable, state, isPartial }: SourceHashes, fn: unknown, schema: unknown): string =>
-  `${stable}/${isPartial === true ? tokenOf(fn) + tokenOf(schema) : state}`;
+const unreadable = '/?';
+const anyState = '/*';
 
-/** A user's statement about a build covers all of its processes, whatever their caches and unreadable parts hold. */
-export const inAllProcesses = (build: string): string => build.slice(0, build.indexOf('/') + 1);
+/** A function that cannot be read completely is known to equal only itself. */
+export function buildNameOf(source: SourceHashes, fn: unknown, schema: unknown, version = 1): string {
+  const state = source.isPartial === true ? unreadable + tokenOf(fn) + tokenOf(schema) : `/${source.state}`;
+  return `${source.stable}${state}/${version}`;
+}
+
+const withoutVersion = (build: string): string => build.slice(0, build.lastIndexOf('/') + 1);
+const versionOf = (build: string): number => Number(build.slice(build.lastIndexOf('/') + 1));
+
+/**
+ * Stands for all processes with this code, whatever their caches and unreadable parts hold. A changed constant looks like a cache,
+ * so it covers only one version.
+ */
+export const inAllProcesses = (build: string, version = versionOf(build)): string =>
+  `${build.slice(0, build.indexOf('/'))}${anyState}${version}/${version}`;
+
+export const coversAllProcesses = (builds: readonly string[] | undefined, version: number): boolean =>
+  builds?.some((each) => each === inAllProcesses(each, version)) === true;
 
 export const hasBuild = (builds: readonly string[] | undefined, build: string): boolean =>
-  builds?.some((each) => build.startsWith(each)) === true;
+  builds?.some((each) => each === build || each.startsWith(withoutVersion(build)) || each === inAllProcesses(build)) ===
+  true;
+
+/** What `sameIndexes` records. It covers all processes of a build only if they do differ, because that also hides an edited constant. */
+export function statementOn(builds: readonly string[]): string[] {
+  const varies = (build: string): boolean =>
+    build.includes(unreadable) ||
+    builds.some((other) => other !== build && inAllProcesses(other) === inAllProcesses(build));
+  return builds.map((build) => (varies(build) ? inAllProcesses(build) : build));
+}

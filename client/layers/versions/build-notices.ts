@@ -3,7 +3,7 @@ import { isUnder, rightsOf } from '../../connection/own-rights.ts';
 import type { Router } from '../../connection/routing.ts';
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import { hasBuild } from '../../keys/identity/build.ts';
+import { coversAllProcesses, hasBuild } from '../../keys/identity/build.ts';
 import { encodePrefix } from '../../keys/prefix.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { routersOfCommands } from '../../router-of.ts';
@@ -16,17 +16,17 @@ import { writerOf } from './writer.ts';
 export function warnOfOwnBuild(router: Router, space: SpaceDefinition, { indexes, version }: SpaceRecord): void {
   for (const index of space.indexes) {
     const same = indexes.find(({ name }) => name === index.name)?.same;
-    if (
-      !index.variesByProcess ||
-      hasBuild(same, index.build) ||
-      space.versioning?.namesIndex(index.name, version) === true
-    )
-      continue;
+    const isStatedEarlier = coversAllProcesses(same, version) && schemaVersionFor(space).version > version;
+    if (!index.variesByProcess || hasBuild(same, index.build)) continue;
+    if (isStatedEarlier && space.versioning?.namesIndex(index.name, version) === true) continue;
+    const advice = isStatedEarlier
+      ? 'Run db.migrate(space), or name the index in keepsIndexes if its values are unchanged.'
+      : 'Simplify the function, or call db.migrate(space, { sameIndexes: true }) once for each database. ' +
+        'After that call, raise the version with every edit of the function’s constants, because the client may not notice one.';
     writerOf(router, space).warnOnce(
       'own build',
       `The function of the ${index.label} has a cache, or parts that this runtime cannot read. So the processes of this program ` +
-        'can count as different builds, which compare all rows and take turns to write. Simplify the function, ' +
-        'or call db.migrate(space, { sameIndexes: true }) once for each database.',
+        `can count as different builds, which compare all rows and take turns to write. ${advice}`,
     );
   }
 }

@@ -3,7 +3,7 @@ import { pause } from '../../connection/retry.ts';
 import type { Router } from '../../connection/routing.ts';
 import type { RecordedIndex, SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import { hasBuild, inAllProcesses } from '../../keys/identity/build.ts';
+import { hasBuild, inAllProcesses, statementOn } from '../../keys/identity/build.ts';
 import { isBuiltState, isOfOtherBuild, mayServe, type BuiltState } from '../../keys/index-states.ts';
 import type { Index } from '../../keys/indexes.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
@@ -31,6 +31,12 @@ const pollEveryMs = 50;
 
 const recordedOf = ({ indexes }: SpaceRecord, { name }: Index): RecordedIndex | undefined =>
   indexes.find((each) => each.name === name);
+
+/** On this build, and those of the last two turns. */
+function statementOf(record: SpaceRecord, index: Index): string[] {
+  const { builds, former = [] } = recordedOf(record, index) as RecordedIndex;
+  return statementOn([index.build, ...builds, ...former]);
+}
 
 /** A higher version needs no turn for the indexes that it states to keep. */
 const needsTurn = ({ versioning }: SpaceDefinition, record: SpaceRecord, index: Index): boolean =>
@@ -69,20 +75,18 @@ class TurnChange {
     const [space, purpose, { record }] = [this.#space, this.#purpose, this];
     if (purpose === 'repair' || !hasTurn(space, record)) return true;
     if (purpose === 'write' || this.#indexes.length === 0) return false;
-    const isUnstated = ({ builds, former = [], same }: RecordedIndex): boolean =>
-      ![...builds, ...former].every((b) => hasBuild(same, b));
-    if (record.isChangingTurn === true || (purpose === 'state' && record.indexes.some(isUnstated))) return true;
+    const isUnstated = (index: Index): boolean =>
+      !statementOf(record, index).every((each) => hasBuild(recordedOf(record, index)?.same, each));
+    if (record.isChangingTurn === true || (purpose === 'state' && this.#indexes.some(isUnstated))) return true;
     const states = await this.#states();
     return this.#indexes.some((index, i) => isOfOtherBuild(states[i], { space, index }));
   }
 
   async run(): Promise<SpaceRecord> {
     const before = this.record;
-    const own = (recorded: RecordedIndex, { name, build }: Index): RecordedIndex => {
+    const own = (recorded: RecordedIndex, index: Index): RecordedIndex => {
       if (this.#purpose === 'repair') return { ...recorded, former: [] };
-      if (this.#purpose !== 'state') return withWriter(recorded, build);
-      const { builds, former = [] } = before.indexes.find((each) => each.name === name) as RecordedIndex;
-      return withWriter(recorded, build, [build, ...builds, ...former].map(inAllProcesses));
+      return withWriter(recorded, index.build, this.#purpose === 'state' ? statementOf(before, index) : []);
     };
     // The former build goes on working during the long comparison, and while its lookups stop trusting their copies of the states.
     await this.#compare();
@@ -103,7 +107,13 @@ class TurnChange {
     await this.#step(false, own);
     const isBack = (index: Index): boolean => {
       const { builds, former = [] } = recordedOf(before, index) as RecordedIndex;
-      return !hasBuild(builds, index.build) && hasBuild([...builds, ...former].map(inAllProcesses), index.build);
+      return (
+        !hasBuild(builds, index.build) &&
+        hasBuild(
+          [...builds, ...former].flatMap((each) => [each, inAllProcesses(each)]),
+          index.build,
+        )
+      );
     };
     if (this.#purpose === 'write' && this.#indexes.some(isBack)) {
       const problem = `Builds of the index functions of space ${inspect(this.#space.name)} take turns, which delays their writes.`;

@@ -171,6 +171,56 @@ describe.each([
     }),
   );
 
+  const cachedAlias = (aliases, cache) => (mail) => (cache[mail] ??= aliases[mail] ?? mail);
+  const boundAlias = (aliases) => ((table, mail) => table[mail] ?? mail).bind(null, aliases);
+
+  it.each([
+    ['cached', false, cachedAlias],
+    ['cached', true, cachedAlias],
+    ['bound', false, boundAlias],
+    ['bound', true, boundAlias],
+  ])(
+    'lets no statement cover a changed table of a %s helper in a higher version (migrated: %s)',
+    (_, isMigrated, helperOf) =>
+      run(async ({ db }) => {
+        const [v1, v2] = [define(helperOf({ bob: 'robert' }, {})), define(helperOf({ bob: 'bobby' }, {}), 2)];
+        await set(db, v1, 'ann');
+        await db.migrate(define(helperOf({ bob: 'robert' }, { a: 'a' })), { sameIndexes: true });
+        if (isMigrated) await db.migrate(v2);
+        await set(db, v2, 'bob');
+        expect(await count(db, v2, 'bobby')).toBe(1);
+        await expect(count(db, v1, 'robert')).rejects.toMatchObject(notBuilt);
+        await expect(set(db, v1, 'robert')).rejects.toMatchObject(outdated());
+      }),
+  );
+
+  it('notices a changed table after a statement on processes that do not differ', () =>
+    run(async ({ db }) => {
+      await set(db, define(cachedAlias({ bob: 'robert' }, {})), 'bob');
+      await db.migrate(define(cachedAlias({ bob: 'robert' }, {})), { sameIndexes: true });
+      await expect(set(db, define(cachedAlias({ bob: 'bobby' }, {})), 'bobby')).rejects.toMatchObject(outdated());
+    }));
+
+  it.each([cachedAlias, boundAlias])('notices a changed table after keepsIndexes (%#)', (helperOf) =>
+    run(async ({ db }) => {
+      const migrations = { 2: { keepsIndexes: ['mail'] } };
+      const second = (bob) =>
+        (name === 'user' ? space : tenant('org').space)('user', { ...optionsOf(helperOf({ bob }, {}), 2), migrations });
+      await set(db, define(helperOf({ bob: 'robert' }, {})), 'bob');
+      await db.migrate(second('robert'));
+      await expect(set(db, second('bobby'), 'bobby')).rejects.toMatchObject(outdated());
+    }),
+  );
+
+  it('does not join a statement with one on a function that a repair has replaced', () =>
+    run(async ({ db }) => {
+      await set(db, define(plain), 'bob+shop');
+      await db.migrate(define(reworded), { sameIndexes: true });
+      await db.reindex(define(withoutTag));
+      await db.migrate(define(withoutTag), { sameIndexes: true });
+      await expect(set(db, define(plain), 'bob+work')).rejects.toMatchObject(outdated());
+    }));
+
   it('takes no turn in a rolling deployment', () =>
     run(async ({ db, cluster }) => {
       for (const version of [1, 2, 1]) await set(await cluster.connect(), define(plain, version), 'ann');
