@@ -49,3 +49,17 @@ it('followers and waits for a result leave nothing in a signal that they share',
     await db.close();`);
   expect(growth).toBe(0);
 });
+
+it('a follower does not keep the rows of its first list', () => {
+  const kept = run(`const { open } = await import('./index.js');
+    const db = await open(':memory:', { timeoutMs: 60_000 });
+    await db.set(['order', 1], { paid: true });
+    const follower = db.follow(['order']);
+    const row = await follower.next().then(({ value }) => new WeakRef(value.rows[0].value));
+    await Promise.all([follower.next(), db.set(['order', 2], {})]);
+    await liveBytes();
+    console.log(row.deref() ? '1' : '0');
+    await follower.close();
+    await db.close();`);
+  expect(kept).toBe(0);
+});

@@ -84,9 +84,12 @@ export class Follower<Value = unknown, K = readonly KeyPart[]> implements AsyncI
       try {
         if (from === undefined) {
           const list = this.#db.list(this.#selector, { partitions, keysOnly, timeoutMs, onInvalid, signal });
-          const rows = await whileFollowing(callers, this.#stop, () => list.toArray());
+          // A variable of this generator would keep the rows for as long as the watch runs.
+          yield whileFollowing(callers, this.#stop, async (): Promise<FollowEvent> => {
+            const rows = await list.toArray();
+            return { type: 'rows', version: list.at as number, rows };
+          });
           from = list.watchCursor;
-          yield { type: 'rows', version: list.at as number, rows };
         }
         if (this.#isClosed) return;
         this.#watch = this.#db.watch(this.#selector, { ...this.#options, from });
