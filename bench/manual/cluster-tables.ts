@@ -60,9 +60,9 @@ export const stores: Table<Report> = {
     {
       name: 'stores',
       command:
-        'figures --headline --target dtp,etcd,zookeeper,redis --rounds 5 --seconds 1 --warm-seconds 6 --steady-seconds 40',
-      trial: '--rounds 1 --keys 200 --warm-seconds 0 --steady-seconds 0',
-      seconds: 370,
+        'figures --headline --target dtp,etcd,zookeeper,redis --rounds 5 --seconds 5 --warm-seconds 6 --steady-seconds 40',
+      trial: '--rounds 1 --seconds 1 --keys 200 --warm-seconds 0 --steady-seconds 0',
+      seconds: 850,
     },
   ],
   text: ([report]) => {
