@@ -1,46 +1,51 @@
 /** `npm run bench`: each measurement is a file beside this one. */
 import { Command } from 'commander';
-import { registerBackup } from './bulk/backup-command.ts';
-import { registerBulk } from './bulk/command.ts';
-import { registerCold } from './cold/command.ts';
-import { registerDashboard } from './dashboard/command.ts';
-import { registerEmbedded } from './embedded/command.ts';
-import { registerEncryption } from './encryption/command.ts';
-import { registerFigures } from './figures/command.ts';
-import { registerCompare } from './figures/compare.ts';
-import { registerFloor } from './floor/command.ts';
-import { registerGrowth } from './growth/command.ts';
-import { registerHealing } from './healing/command.ts';
-import { registerInstructions } from './instructions/command.ts';
-import { registerIndexes } from './layers/command.ts';
-import { registerMigration } from './layers/migration.ts';
-import { registerCompaction } from './compaction.ts';
-import { registerGateway } from './gateway/command.ts';
-import { registerLedger } from './ledger/command.ts';
-import { registerManual } from './manual/command.ts';
-import { registerMembers } from './members/command.ts';
-import { registerLostNode } from './members/lost-node.ts';
-import { registerMicro } from './micro/command.ts';
-import { registerNetworks } from './networks/command.ts';
 import { runProgram } from './options.ts';
-import { registerOrderEntry } from './order-entry/command.ts';
-import { registerReadMostly } from './read-mostly/command.ts';
-import { registerIdle } from './idle.ts';
-import { registerOverload } from './overload/command.ts';
-import { registerParticipants } from './participants/command.ts';
-import { registerProtocols } from './protocols.ts';
-import { registerQueues } from './queues/command.ts';
-import { registerOutage } from './queues/outage.ts';
-import { registerLists, registerWatches } from './ranges/command.ts';
-import { registerRelease } from './release/command.ts';
-import { registerRepair } from './repair/command.ts';
-import { registerReplay } from './replay/command.ts';
-import { registerRestarts } from './restarts/command.ts';
-import { registerScale } from './scale/command.ts';
-import { registerSecurity } from './security/command.ts';
-import { registerSoak } from './soak/command.ts';
-import { registerTimeline } from './timeline/command.ts';
-import { registerWorkflows } from './workflows/command.ts';
+
+/** Only the chosen command is loaded. The drivers of the others would enlarge the heap of the process that measures. */
+const commands = new Map<string, () => Promise<(program: Command) => void>>([
+  ['figures', async () => (await import('./figures/command.ts')).registerFigures],
+  ['compare', async () => (await import('./figures/compare.ts')).registerCompare],
+  ['manual', async () => (await import('./manual/command.ts')).registerManual],
+  ['release', async () => (await import('./release/command.ts')).registerRelease],
+  ['growth', async () => (await import('./growth/command.ts')).registerGrowth],
+  ['scale', async () => (await import('./scale/command.ts')).registerScale],
+  ['healing', async () => (await import('./healing/command.ts')).registerHealing],
+  ['repair', async () => (await import('./repair/command.ts')).registerRepair],
+  ['backup', async () => (await import('./bulk/backup-command.ts')).registerBackup],
+  ['bulk', async () => (await import('./bulk/command.ts')).registerBulk],
+  ['timeline', async () => (await import('./timeline/command.ts')).registerTimeline],
+  ['restarts', async () => (await import('./restarts/command.ts')).registerRestarts],
+  ['members', async () => (await import('./members/command.ts')).registerMembers],
+  ['lost-node', async () => (await import('./members/lost-node.ts')).registerLostNode],
+  ['lists', async () => (await import('./ranges/command.ts')).registerLists],
+  ['watches', async () => (await import('./ranges/command.ts')).registerWatches],
+  ['indexes', async () => (await import('./layers/command.ts')).registerIndexes],
+  ['migration', async () => (await import('./layers/migration.ts')).registerMigration],
+  ['ledger', async () => (await import('./ledger/command.ts')).registerLedger],
+  ['gateway', async () => (await import('./gateway/command.ts')).registerGateway],
+  ['compaction', async () => (await import('./compaction.ts')).registerCompaction],
+  ['cold', async () => (await import('./cold/command.ts')).registerCold],
+  ['replay', async () => (await import('./replay/command.ts')).registerReplay],
+  ['encryption', async () => (await import('./encryption/command.ts')).registerEncryption],
+  ['security', async () => (await import('./security/command.ts')).registerSecurity],
+  ['participants', async () => (await import('./participants/command.ts')).registerParticipants],
+  ['embedded', async () => (await import('./embedded/command.ts')).registerEmbedded],
+  ['queues', async () => (await import('./queues/command.ts')).registerQueues],
+  ['workflows', async () => (await import('./workflows/command.ts')).registerWorkflows],
+  ['outage', async () => (await import('./queues/outage.ts')).registerOutage],
+  ['dashboard', async () => (await import('./dashboard/command.ts')).registerDashboard],
+  ['networks', async () => (await import('./networks/command.ts')).registerNetworks],
+  ['overload', async () => (await import('./overload/command.ts')).registerOverload],
+  ['order-entry', async () => (await import('./order-entry/command.ts')).registerOrderEntry],
+  ['read-mostly', async () => (await import('./read-mostly/command.ts')).registerReadMostly],
+  ['soak', async () => (await import('./soak/command.ts')).registerSoak],
+  ['instructions', async () => (await import('./instructions/command.ts')).registerInstructions],
+  ['idle', async () => (await import('./idle.ts')).registerIdle],
+  ['micro', async () => (await import('./micro/command.ts')).registerMicro],
+  ['floor', async () => (await import('./floor/command.ts')).registerFloor],
+  ['protocols', async () => (await import('./protocols.ts')).registerProtocols],
+]);
 
 const program = new Command('npm run bench --').description('Measures a cluster on this machine.').addHelpText('after', `
 Without a command: figures. Each has options of its own:
@@ -84,45 +89,6 @@ Without a command: figures. Each has options of its own:
   npm run bench -- micro
   npm run bench -- floor
   npm run bench -- protocols --out bench-results`);
-registerFigures(program);
-registerCompare(program);
-registerManual(program);
-registerRelease(program);
-registerGrowth(program);
-registerScale(program);
-registerHealing(program);
-registerRepair(program);
-registerBackup(program);
-registerBulk(program);
-registerTimeline(program);
-registerRestarts(program);
-registerMembers(program);
-registerLostNode(program);
-registerLists(program);
-registerWatches(program);
-registerIndexes(program);
-registerMigration(program);
-registerLedger(program);
-registerGateway(program);
-registerCompaction(program);
-registerCold(program);
-registerReplay(program);
-registerEncryption(program);
-registerSecurity(program);
-registerParticipants(program);
-registerEmbedded(program);
-registerQueues(program);
-registerWorkflows(program);
-registerOutage(program);
-registerDashboard(program);
-registerNetworks(program);
-registerOverload(program);
-registerOrderEntry(program);
-registerReadMostly(program);
-registerSoak(program);
-registerInstructions(program);
-registerIdle(program);
-registerMicro(program);
-registerFloor(program);
-registerProtocols(program);
+const chosen = commands.get(process.argv[2] ?? '');
+for (const load of chosen ? [chosen] : commands.values()) (await load())(program);
 await runProgram(program);

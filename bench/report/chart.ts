@@ -1,5 +1,6 @@
 /** Lines over axes as an SVG, without a browser. */
-import { init, type EChartsOption } from 'echarts';
+import { createRequire } from 'node:module';
+import type { EChartsOption, init as initChart } from 'echarts';
 
 export interface Line {
   readonly name: string;
@@ -32,6 +33,8 @@ const grey = '#555';
 
 export function svgOf({ title, subtitle, x, y, lines, wide = false, marks = [] }: Chart): string {
   const width = wide ? widths.wide : widths.normal;
+  // Loaded here, because every benchmark imports this module and would hold the library in its heap while it measures.
+  const { init } = createRequire(import.meta.url)('echarts') as { init: typeof initChart };
   const chart = init(null, null, { renderer: 'svg', ssr: true, width, height });
   const axis = ({ name, scale, format }: Axis) => ({ type: scale, name, nameLocation: 'middle' as const, nameTextStyle: { color: grey }, splitLine: { lineStyle: { color: '#eee' } }, axisLabel: { color: grey, ...(format !== undefined && { formatter: format }) } });
   const option: EChartsOption = {
