@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { ReleaseCheck } from './check.ts';
 
 const stageOf = (source) => ({ name: 'one', command: [process.execPath, '-e', source], voidCode: 75 });
@@ -48,4 +48,28 @@ it('an interrupted stage has no result, and runs again with the same seeds', asy
   stop.abort();
   await running;
   expect([open().stateOf(stage), open().firstSeed]).toEqual(['not run', check.firstSeed]);
+});
+
+it('an interrupted repetition keeps the earlier result and its log', async () => {
+  const [check, stage, stop] = [checkout().open(), stageOf('throw "the cause"'), new AbortController()];
+  await check.run(stage, signal);
+  const running = check.run(stageOf('setInterval(() => {}, 1000)'), stop.signal);
+  stop.abort();
+  await running;
+  expect(check.stateOf(stage)).toBe('failed');
+  expect(readFileSync(check.logOf(stage), 'utf8')).toContain('the cause');
+});
+
+it('two checks that overlap keep the results of both', async () => {
+  const [{ open }, stages] = [checkout(), [stageOf('throw 1'), { ...stageOf(''), name: 'two' }]];
+  await Promise.all(stages.map((stage) => open().run(stage, signal)));
+  expect(stages.map((stage) => open().stateOf(stage))).toEqual(['failed', 'passed']);
+});
+
+it('a seed that is left in the environment does not narrow a stage', async () => {
+  vi.stubEnv('DTP_SEED', '7');
+  onTestFinished(() => vi.unstubAllEnvs());
+  const [check, stage] = [checkout().open(), stageOf('assert(!process.env.DTP_SEED)')];
+  await check.run(stage, signal);
+  expect(check.stateOf(stage)).toBe('passed');
 });

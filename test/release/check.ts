@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, renameSync } from 'node:fs';
 import path from 'node:path';
 import { replaceFile } from '../../node/runtime/replace-file.ts';
 import { productHash } from './product-hash.ts';
@@ -14,20 +14,27 @@ interface Result {
   readonly seconds: number;
 }
 
+interface Saved {
+  /** The seeds stay the same after a fix, so that one that has failed runs again. */
+  readonly firstSeed: number;
+  readonly results: Readonly<Record<string, Result>>;
+}
+
 export type State = Result['outcome'] | `stale (${Result['outcome']})` | 'not run';
 
 export class ReleaseCheck {
   readonly #root: string;
   readonly #directory: string;
-  /** The seeds stay the same after a fix, so that one that has failed runs again. */
-  readonly #saved: { readonly firstSeed: number; readonly results: Record<string, Result> };
+  readonly #initial: Saved = { firstSeed: randomInt(1e6, 1e9), results: {} };
 
   constructor(root: string, directory: string) {
     this.#root = root;
     this.#directory = directory;
-    this.#saved = existsSync(this.#file)
-      ? JSON.parse(readFileSync(this.#file, 'utf8'))
-      : { firstSeed: randomInt(1e6, 1e9), results: {} };
+  }
+
+  /** Read each time, because a check in another terminal may have added a result. */
+  get #saved(): Saved {
+    return existsSync(this.#file) ? JSON.parse(readFileSync(this.#file, 'utf8')) : this.#initial;
   }
 
   get #file(): string {
@@ -40,6 +47,10 @@ export class ReleaseCheck {
 
   logOf({ name }: Stage): string {
     return path.join(this.#directory, `${name}.log`);
+  }
+
+  runningLogOf({ name }: Stage): string {
+    return path.join(this.#directory, `${name}.running.log`);
   }
 
   stateOf({ name }: Stage, hash: string = productHash(this.#root)): State {
@@ -66,7 +77,7 @@ export class ReleaseCheck {
     });
   }
 
-  /** An interrupted stage keeps its earlier result. */
+  /** An interrupted stage keeps its earlier result and log. */
   async run(stage: Stage, signal: AbortSignal): Promise<void> {
     this.#save();
     const [hash, beganMs] = [productHash(this.#root), performance.now()];
@@ -74,15 +85,17 @@ export class ReleaseCheck {
     if (signal.aborted) return;
     const isVoid = code === stage.voidCode || productHash(this.#root) !== hash;
     const outcome = isVoid ? 'void' : code === 0 ? 'passed' : 'failed';
-    this.#saved.results[stage.name] = { outcome, hash, seconds: Math.round((performance.now() - beganMs) / 1_000) };
-    this.#save();
+    renameSync(this.runningLogOf(stage), this.logOf(stage));
+    this.#save({ [stage.name]: { outcome, hash, seconds: Math.round((performance.now() - beganMs) / 1_000) } });
   }
 
   async #execute(stage: Stage, signal: AbortSignal): Promise<number | null> {
     const [program, ...args] = stage.command;
-    const log = openSync(this.logOf(stage), 'w');
+    const log = openSync(this.runningLogOf(stage), 'w');
+    // A seed that is left over from debugging would reduce each series of simulations to one run.
+    const env = { ...process.env, DTP_SEED: undefined };
     // In a process group of its own, so that an interruption reaches the programs behind npm and the shell.
-    const child = spawn(program, args, { cwd: this.#root, stdio: ['ignore', log, log], detached: true });
+    const child = spawn(program, args, { cwd: this.#root, env, stdio: ['ignore', log, log], detached: true });
     const interrupt = (): void => void process.kill(-(child.pid as number), 'SIGTERM');
     signal.addEventListener('abort', interrupt);
     try {
@@ -93,8 +106,9 @@ export class ReleaseCheck {
     }
   }
 
-  #save(): void {
+  #save(added: Saved['results'] = {}): void {
+    const { firstSeed, results } = this.#saved;
     mkdirSync(this.#directory, { recursive: true });
-    replaceFile(this.#file, `${JSON.stringify(this.#saved, null, 2)}\n`);
+    replaceFile(this.#file, `${JSON.stringify({ firstSeed, results: { ...results, ...added } }, null, 2)}\n`);
   }
 }

@@ -23,9 +23,10 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => s
 for (const stage of program.opts<{ status?: true }>().status ? [] : stages) {
   const isWanted = program.args.length > 0 ? program.args.includes(stage.name) : check.isDue(stage);
   if (!isWanted || stop.signal.aborted) continue;
-  say(`${stage.name}: running, see ${path.relative(root, check.logOf(stage))}`);
+  say(`${stage.name}: running, see ${path.relative(root, check.runningLogOf(stage))}`);
   await check.run(stage, stop.signal);
-  say(`${stage.name}: ${stop.signal.aborted ? 'interrupted' : check.stateOf(stage)}`);
+  if (stop.signal.aborted) say(`${stage.name}: interrupted`);
+  else say(`${stage.name}: ${check.stateOf(stage)}, see ${path.relative(root, check.logOf(stage))}`);
 }
 
 const rows = check.rowsOf(stages);

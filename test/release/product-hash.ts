@@ -8,6 +8,7 @@ const product = [
   'client',
   'node',
   'package*.json',
+  'cluster.config.json',
   'tsconfig.json',
   '.ci/bu*.mjs',
   '.ci/entries.mjs',

@@ -9,7 +9,7 @@ export interface Stage {
 const seeds = { batches: 10, perBatch: 100 } as const;
 const upgradeTest = 'test/compat/busy-upgrade.long.test.ts';
 /** Files that a stage of their own replaces. */
-const replaced = [upgradeTest, 'test/sim/seeds.long.test.ts'];
+const replaced = [upgradeTest, 'test/sim/seeds.long.test.ts', 'test/sim/ordinary/ordinary.integration.test.ts'];
 
 const script = (name: string, ...args: string[]): Stage['command'] => ['npm', 'run', name, '--', ...args];
 
