@@ -16,14 +16,14 @@ export function readModule(module: string): string {
 }
 
 /** The sources that a bug changes, with the bug. Throws if a patch doesn't fit. */
-export function plantedSources({ name, patches }: PlantedBug): Map<string, string> {
+export function plantedSources({ name, patches }: PlantedBug, read: (module: string) => string = readModule): Map<string, string> {
   const sources = new Map<string, string>();
   for (const patch of patches) {
     const { module } = patch;
     if (!existsSync(path.join(project, module))) {
       throw new Error(`the planted bug ${name} changes ${module}, which is not there; if it has moved, change the bug's \`module\``);
     }
-    sources.set(module, applyPatch(sources.get(module) ?? readModule(module), patch, name));
+    sources.set(module, applyPatch(sources.get(module) ?? read(module), patch, name));
   }
   return sources;
 }

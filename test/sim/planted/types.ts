@@ -41,19 +41,19 @@ export class TypeChecker {
     return groupsOf(bugs).flatMap((group) => {
       const faults = this.#check(group.sources);
       // They may be in one another's way: each is checked by itself before it is blamed.
-      if (faults.length > 0 && group.bugs.length > 1) return group.bugs.flatMap((bug) => this.faultsOf([bug]));
-      return faults.map((fault) => `${group.bugs.map(({ name }) => name).join()}: ${fault}`);
+      const suspects = group.bugs.filter(({ patches }) => patches.some(({ module }) => faults.some((fault) => fault.module === module)));
+      return suspects.flatMap((bug) => this.#check(plantedSources(bug)).map(({ text }) => `${bug.name}: ${text}`));
     });
   }
 
-  #check(sources: ReadonlyMap<string, string>): string[] {
+  #check(sources: ReadonlyMap<string, string>): { module: string; text: string }[] {
     const planted = new Map([...sources].map(([module, text]) => [path.join(project, module), text]));
     for (const file of new Set([...this.#overlay.keys(), ...planted.keys()])) {
       const text = planted.get(file) ?? ts.sys.readFile(file) ?? '';
       if (this.#overlay.get(file)?.text !== text) this.#overlay.set(file, { text, version: ++this.#version });
     }
-    return [...planted.keys()].flatMap((file) => this.#service.getSemanticDiagnostics(file)
-      .map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n')));
+    return [...sources.keys()].flatMap((module) => this.#service.getSemanticDiagnostics(path.join(project, module))
+      .map(({ messageText }) => ({ module, text: ts.flattenDiagnosticMessageText(messageText, '\n') })));
   }
 }
 

@@ -93,7 +93,7 @@ export const backupBugs: readonly PlantedBug[] = [
       {
         module: 'client/backup/restore/at-open.ts',
         find: "withLock($job, $work, { lock: 'stream', waits: false })",
-        replace: "restore($job).then(() => withLock($job, $work, { lock: 'stream', waits: false }))",
+        replace: "restore($job, false).then(() => withLock($job, $work, { lock: 'stream', waits: false }))",
       },
     ],
   },

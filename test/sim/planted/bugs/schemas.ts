@@ -18,7 +18,11 @@ export const schemaBugs: readonly PlantedBug[] = [
     trial: 'uninformedOfVersion',
     wrong: 'Replicas vote for a write that its coordinator has checked against an older record of the space.',
     patches: [
-      { module: participant, find: "this.$spaceRules?.allows($parsed, namesOf($message)['spaces'])", replace: 'true' },
+      {
+        module: participant,
+        find: "this.$spaceRules?.allows($parsed, namesOf($message)['spaces']) === false",
+        replace: 'false',
+      },
     ],
   },
   {

@@ -20,7 +20,12 @@ export const tenantBugs: readonly PlantedBug[] = [
     trial: 'tenantRaces',
     wrong: 'The timestamp of a lookup in tenants does not cover the rows of its later pages.',
     patches: [
-      { module: 'client/formats/tenant-keys.ts', in: 'rowPrefixesOf', find: '$tenant === undefined', replace: 'true' },
+      {
+        module: 'client/formats/tenant-keys.ts',
+        in: 'rowPrefixesOf',
+        find: '$tenant === undefined',
+        replace: '$tenant === undefined || Boolean(1)',
+      },
     ],
   },
   {
@@ -45,7 +50,7 @@ export const tenantBugs: readonly PlantedBug[] = [
         module: 'client/layers/tenants/deletion.ts',
         in: '#deleteEntries',
         find: '$index?.global === true',
-        replace: 'false',
+        replace: '$index?.global === true && Boolean(0)',
       },
     ],
   },
@@ -54,7 +59,12 @@ export const tenantBugs: readonly PlantedBug[] = [
     trial: 'tenantChanges',
     wrong: 'A migration cleans and drops only global entries.',
     patches: [
-      { module: 'client/ranges/scan.ts', in: 'entriesOfIndexes', find: '$tenant === undefined', replace: 'true' },
+      {
+        module: 'client/ranges/scan.ts',
+        in: 'entriesOfIndexes',
+        find: '$tenant === undefined',
+        replace: '$tenant === undefined || Boolean(1)',
+      },
     ],
   },
   {
