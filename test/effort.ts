@@ -37,7 +37,7 @@ const efforts = {
   'runs of a recipe on a cluster': [1, 2],
   strangers: [150, 5_000],
   // Small cases that are tried in every event order.
-  scopes: [18, 23],
+  scopes: [18, 100],
   'scopes with lists': [1, 2],
   'large models': [0, 1],
   'schedules of instants': [500, 50_000],

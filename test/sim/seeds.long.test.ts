@@ -1,4 +1,4 @@
-/** Runs as many new seeds as time allows, on all cores, with `npm run sim`. */
+/** Runs new seeds on all cores with `npm run sim`. On two cores, they take longer than the usual limit of a long test. */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
@@ -8,7 +8,7 @@ const program = fileURLToPath(new URL('../../dist/test/sim/main.js', import.meta
 const count = effort('fresh seeds');
 const from = Math.floor(Math.random() * 2 ** 32);
 
-it(`seeds ${from} to ${from + count - 1} pass`, async () => {
+it(`seeds ${from} to ${from + count - 1} pass`, { timeout: 0 }, async () => {
   const child = spawn(process.execPath, [program, '--from', String(from), '--seeds', String(count), '--keep-going'], {
     stdio: 'inherit',
   });

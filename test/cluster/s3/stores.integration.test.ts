@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import net from 'node:net';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { Route } from '../../../client/backup/s3/route.ts';
@@ -12,7 +13,7 @@ import { newPath, opened } from '../../unit/embedded/helpers.ts';
 import { listening, startMockStore } from './mock-store.ts';
 
 const target = 's3://bucket/shop';
-const inRepository = (file) => new URL(`../../../${file}`, import.meta.url).pathname;
+const inRepository = (file) => fileURLToPath(new URL(`../../../${file}`, import.meta.url));
 
 beforeEach(() => {
   for (const name of Object.keys(process.env)) if (/_proxy$/i.test(name)) vi.stubEnv(name, '');
