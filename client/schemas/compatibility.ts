@@ -1,7 +1,14 @@
 /** Compares a versioned definition with the record of its space, and makes the record that puts it into force. */
 import type { MigrationProgress, RecordedIndex, SpaceRecord } from '../formats/space-record.ts';
 import { inspect } from '../inspect.ts';
-import { coversAllProcesses, hasBuild, inAllProcesses, statementOn } from '../keys/identity/build.ts';
+import {
+  coversAllProcesses,
+  endsBefore,
+  hasBuild,
+  inAllProcesses,
+  renewedFor,
+  statementOn,
+} from '../keys/identity/build.ts';
 import { isEditedSource, isKeptSource } from '../keys/identity/function-source.ts';
 import type { Index } from '../keys/indexes.ts';
 import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../keys/space.ts';
@@ -66,7 +73,9 @@ export function withWriter(index: RecordedIndex, build: string, stated: readonly
     stated.length === 0 ||
     index.same?.some((each) => hasBuild(stated, each)) === true ||
     stated.some((each) => hasBuild(index.same, each));
-  const same = [...new Set([...stated, ...(isRelated ? (index.same ?? []) : [])])].slice(0, sameBuildsMax);
+  const same: string[] = [];
+  for (const each of [...stated, ...(isRelated ? (index.same ?? []) : [])])
+    if (same.length < sameBuildsMax && !hasBuild(same, each)) same.push(each);
   return { ...index, same, builds: hasBuild(same, build) ? same : [build] };
 }
 
@@ -86,18 +95,20 @@ export function inForce(
   const all = [...new Set([...functions, ...(space.versioning?.functions ?? [])])].sort((a, b) => a - b);
   const details: History = { functions: all, oldestRow };
   const { version } = schemaVersionFor(space);
+  const recent = (builds: readonly string[] = []): string[] =>
+    builds.filter((each) => !endsBefore(each, current.version));
   const indexes = recordedIndexesOf(space).map((index) => {
     const [build, old] = [index.builds[0] as string, current.indexes.find(({ name }) => name === index.name)];
-    const same = hasBuild(old?.same, build) ? (old?.same ?? []) : [];
+    const same = hasBuild(old?.same, build) ? recent(old?.same) : [];
     const isKept = !rebuilt.includes(index.name);
     const isStated = sameIndexes || (isKept && space.versioning?.namesIndex(index.name, current.version) === true);
     const own = [build, ...(isStated ? deployedBuilds(space, current, index.name) : [])];
-    const stated = isStated ? [...own, ...(isKept ? (old?.builds ?? []) : [])] : [];
+    const stated = isStated ? [...own, ...(isKept ? recent(old?.builds) : [])] : [];
     // If the processes of the version in force are stated to agree with each other, so do those of the next.
-    const isInherited = isStated
-      ? coversAllProcesses(old?.same, current.version)
-      : hasBuild(old?.same, inAllProcesses(build, current.version));
-    const inherited = isInherited ? own.map((each) => inAllProcesses(each)) : [];
+    const inherited = renewedFor(build, old?.same ?? [], current.version);
+    if (isStated && coversAllProcesses(old?.same, current.version))
+      inherited.push(...own.map((each) => inAllProcesses(each)));
+    if (inherited.length > 0) inherited.push(build);
     return withWriter({ ...index, same }, build, [...inherited, ...(sameIndexes ? statementOn(stated) : stated)]);
   });
   const record = {

@@ -28,6 +28,17 @@ export const hasBuild = (builds: readonly string[] | undefined, build: string): 
   builds?.some((each) => each === build || each.startsWith(withoutVersion(build)) || each === inAllProcesses(build)) ===
   true;
 
+/** What a statement on all processes of version `from` says about the version of `build`, if it has that build's code. */
+export function renewedFor(build: string, same: readonly string[], from: number): string[] {
+  const renew = (each: string): string => inAllProcesses(each, versionOf(build));
+  if (!same.some((each) => renew(each) === renew(build))) return [];
+  return same.filter((each) => each === inAllProcesses(each, from)).map(renew);
+}
+
+/** Whether the name stands only for processes of an earlier version. */
+export const endsBefore = (build: string, version: number): boolean =>
+  build.includes(anyState) && versionOf(build) < version;
+
 /** What `sameIndexes` records. It covers all processes of a build only if they do differ, because that also hides an edited constant. */
 export function statementOn(builds: readonly string[]): string[] {
   const varies = (build: string): boolean =>

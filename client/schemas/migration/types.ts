@@ -10,7 +10,8 @@ export interface MigrateOptions extends OperationOptions {
   dropFields?: readonly string[] | undefined;
   /**
    * States that this build has the same index functions as the last two that have written the space, so that they write together
-   * without comparisons. The statement is recorded if this build agrees with all rows. Default: false.
+   * without comparisons. The statement is recorded if this build agrees with all present rows. If processes differ in a cache or
+   * in unreadable parts, it covers all of them, and an edited constant is noticed only in a higher version. Default: false.
    */
   sameIndexes?: boolean | undefined;
   /** Called after each step, and once a second during the check that comes first. By default nothing is reported. */
