@@ -49,8 +49,12 @@ function conversionsOf(parts: Parts): unknown[] {
   ];
 }
 
-/** Those that concern the given fields. */
-export function conversionsIn(root: unknown, fields: readonly (readonly string[])[]): Conversion[] {
+/** Those that concern the given fields. `onField` gets the declared fields that do. */
+export function conversionsIn(
+  root: unknown,
+  fields: readonly (readonly string[])[],
+  onField: (path: string[]) => void,
+): Conversion[] {
   const found: Conversion[] = [];
   const seen = new Map<unknown, Set<string>>();
   const visit = (schema: unknown, path: string[], isInCollection: boolean, outer: unknown[]): void => {
@@ -66,8 +70,11 @@ export function conversionsIn(root: unknown, fields: readonly (readonly string[]
     const inner = [...wrappers.flatMap((name) => parts[name]), lazy?.length === 0 ? lazy() : undefined];
     for (const each of inner.reverse()) visit(each, path, isInCollection, around);
     for (const each of collections.flatMap((name) => parts[name])) visit(each, path, true, around);
-    for (const [name, each] of fieldsOf(parts))
-      visit(each, isInCollection ? path : [...path, name], isInCollection, around);
+    for (const [name, each] of fieldsOf(parts)) {
+      const place = isInCollection ? path : [...path, name];
+      if (fields.some((field) => overlap(field, place))) onField([...path, name]);
+      visit(each, place, isInCollection, around);
+    }
   };
   visit(root, [], false, []);
   return found;

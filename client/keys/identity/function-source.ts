@@ -13,6 +13,8 @@ import { Syntax, type Reference } from './syntax.ts';
 const functionsMax = 300;
 const valuesMax = 1_000_000;
 
+const enumerations = /^(?:ForInStatement|Object,(?:keys|values|entries)|JSON,stringify)$/;
+
 const hashOf = (parts: unknown[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 12);
 const textOf = (value: unknown): string => `${typeof value} ${String(value)}`;
 const isNative = (fn: unknown): boolean => typeof fn === 'function' && /\[native code\]\s*\}$/.test(sourceOf(fn));
@@ -50,6 +52,12 @@ class Description {
 
   get stable(): unknown[] {
     return [this.code, this.hasState || this.isPartial ? this.literals : this.captured];
+  }
+
+  /** Whether the code names the field, or goes through all fields of an object. */
+  mayRead(name: string): boolean {
+    const isRead = (token: unknown): boolean => token === `.${name}` || enumerations.test(String(token));
+    return this.code.some(isRead) || this.captured.includes(textOf(name));
   }
 
   skip(value: unknown): void {
@@ -188,8 +196,15 @@ export function sourceHashesOf(
 ): SourceHashes {
   const { tokens, fields } = syntaxOf(fn);
   const { code, literals, captured, settings, hasState, isPartial } = description;
+  // A schema hides the fields that it does not declare. Without one, the function sees all that it reads.
+  const visible = new Set(
+    schema === undefined ? fields.flatMap((path) => path.map((_, i) => path.slice(0, i + 1).join())) : [],
+  );
+  const onField = (path: string[]): void => {
+    if (description.mayRead(path.at(-1) as string)) visible.add(path.join());
+  };
   const conversions = describe((each) => {
-    for (const { path, how, owner } of conversionsIn(schema, fields)) {
+    for (const { path, how, owner } of conversionsIn(schema, fields, onField)) {
       // `z.stringbool()` names itself in its errors, which would lead through the whole library.
       each.skip(owner);
       each.add(path);
@@ -201,7 +216,14 @@ export function sourceHashesOf(
     own: hashOf(tokens.map((each) => (typeof each === 'string' ? each : 'value' in each && textOf(each.value)))),
     code: hashOf([code, mayVary && literals.map(([position]) => position)]),
     constants: hashOf(mayVary ? literals : captured),
-    state: hashOf([captured, settings, conversions.code, conversions.captured, conversions.settings]),
+    state: hashOf([
+      captured,
+      settings,
+      conversions.code,
+      conversions.captured,
+      conversions.settings,
+      [...visible].sort(),
+    ]),
     stable: hashOf([description.stable, conversions.stable]),
     ...((isPartial || conversions.isPartial) && { isPartial: true }),
   };

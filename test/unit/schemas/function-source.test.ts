@@ -118,3 +118,27 @@ it.each([
   expect(hashes(transformed(1))).toEqual(hashes(transformed(1)));
   expect(hashes(transformed(1))).not.toEqual(hashes(transformed(2)));
 });
+
+const nickOf = (user) => user.nick;
+it.each([
+  [true, (row) => row.user.nick],
+  [true, (row) => nickOf(row.user)],
+  [true, ({ user: { nick } }) => nick],
+  [true, (row) => new Set(row.users.map(nickOf))],
+  [true, (row) => new Set(['name', 'nick'].map((field) => row.user[field]))],
+  [true, (row) => new Set(Object.values(row.user))],
+  [true, (row) => JSON.stringify(row)],
+  [false, (row) => JSON.stringify(row.user.name)],
+  [false, (row) => new Set(row.users.map((user) => user.name))],
+])('counts an added field only if the function may read it: %s for %s', (counts, fn) => {
+  const [before, after] = [{}, { nick: z.string().optional() }].map((more) => {
+    const user = z.object({ name: z.string(), ...more });
+    return sourceHashesOf(fn, z.object({ user, users: z.array(user) })).state;
+  });
+  expect(before !== after).toBe(counts);
+});
+
+it('ignores a schema that only declares what the function reads', () => {
+  const fn = (row) => row.user.name.trim();
+  expect(sourceHashesOf(fn, z.object({ user: z.object({ name: z.string() }) }))).toEqual(sourceHashesOf(fn));
+});
