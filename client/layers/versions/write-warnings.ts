@@ -1,6 +1,6 @@
 /**
- * Warns of the writes that lose something, in a space that has no version to prevent it: those that erase a stored field, and those
- * that leave out a built index. No write waits for these checks.
+ * Warns of the writes that lose something: those that erase a stored field, and those that leave out a built index of a space
+ * without a version in force. No write waits for these checks.
  */
 import type { Router } from '../../connection/routing.ts';
 import { inspect } from '../../inspect.ts';
@@ -31,13 +31,18 @@ export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value:
   const count = ++writer.writes;
   if (value !== null) warnOfErasedFields(router, key, value);
   const claim = space.versioning === undefined ? 0 : writer.admissionOf(space).admission?.claim;
-  if (claim !== 0 || space.beforeWrite !== undefined || space.isOfGateway === true) return;
+  // The maintenance of indexes reads every row, and a number has no fields.
+  const needsSample =
+    value !== null &&
+    space.indexes.length === 0 &&
+    space.validator !== undefined &&
+    space.validator.range === undefined;
+  if ((claim !== 0 && !needsSample) || space.beforeWrite !== undefined || space.isOfGateway === true) return;
   const nowMs = router.nowMs();
   if (nowMs < writer.checkedAtMs + intervalMs && !earlyChecks.has(count)) return;
   writer.checkedAtMs = nowMs;
-  checkIndexes(router, space, key).catch(ignore);
-  // The maintenance of indexes reads every row.
-  if (value !== null && space.indexes.length === 0) void sampleRow(router, writer, key, value);
+  if (claim === 0) checkIndexes(router, space, key).catch(ignore);
+  if (needsSample) void sampleRow(router, writer, key, value);
 }
 
 /** It knows only the rows that have been read. */
@@ -48,7 +53,8 @@ export function warnOfErasedFields(router: Router, key: Key, value: Uint8Array):
   const advice =
     space.versioning === undefined
       ? 'Give each change of the schema a higher version. Then older programs keep new fields, and migrations can rename old ones.'
-      : 'If a field was renamed, convert it with a function in migrations. To erase it, name it in the option dropFields of db.migrate.';
+      : 'If a field was renamed, convert it with a function in a new version. If another program has added it, raise the version there. ' +
+        'To erase it, name it in the option dropFields of db.migrate.';
   writerOf(router, space).warnOnce(
     `erased ${fields}`,
     `A write of ${inspect(key)} erases stored fields that the schema of space ${inspect(space.name)} does not declare: ` +
@@ -58,7 +64,7 @@ export function warnOfErasedFields(router: Router, key: Key, value: Uint8Array):
 
 /** The read starts before the blind write is sent, so it usually finds the row that is being replaced. */
 async function sampleRow(router: Router, writer: SpaceWriter, key: Key, value: Uint8Array): Promise<void> {
-  if (spaceOf(key)?.stripped === undefined || !writer.mayReadRows) return;
+  if (!writer.mayReadRows) return;
   try {
     await new SampleRead(router, key, {}, (_version, stored) => decodeOf(key, stored)).begin();
     warnOfErasedFields(router, key, value);

@@ -59,6 +59,7 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
   return reportingProgress(
     async () => {
       const migrated = await migration.run();
+      defined.stripped?.forgetRows();
       // Another build may have done some of the work.
       await takeTurn(db, defined, migrated.version, purpose, calls);
       return migrated;
