@@ -404,7 +404,9 @@ export function converted(key: Key, value: unknown, row: SchemaVersion): unknown
   if (space === undefined) return value;
   const { version, oldestReader } = schemaVersionFor(space);
   if (version < row.oldestReader) throw convertedRowError(space.name, key, row, version);
-  return row.version < oldestReader ? space.versioning?.convert(key, value, row.version) : value;
+  if (row.oldestReader === oldestReader || space.versioning === undefined) return value;
+  space.versioning.requireSameFunctions(key, row);
+  return space.versioning.convert(key, value, row.version);
 }
 
 /** What the key's space reads for a stored value of this schema version. @throws DtpError `value-invalid` or `space-outdated`. */
@@ -412,8 +414,8 @@ export function valueStored(key: Key, stored: unknown, row: SchemaVersion): unkn
   const space = spaceOf(key);
   if (space === undefined) return stored;
   const { validator } = space;
-  const { version } = schemaVersionFor(space);
-  const value = row.version === version ? stored : converted(key, stored, row);
+  const { version, oldestReader } = schemaVersionFor(space);
+  const value = row.oldestReader === oldestReader ? stored : converted(key, stored, row);
   if (validator === undefined) return value;
   try {
     if (row.version > version) return validator.readNewer(key, value);

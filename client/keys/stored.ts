@@ -7,7 +7,12 @@ import { converted, schemaVersionFor, spaceOf, valueStored } from './space.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { withoutExpiry } from '../wire/values/expiry.ts';
-import { schemaVersionOf, withSchemaVersion, type SchemaVersion } from '../wire/values/schema-version.ts';
+import {
+  areCompatible,
+  schemaVersionOf,
+  withSchemaVersion,
+  type SchemaVersion,
+} from '../wire/values/schema-version.ts';
 import type { Value } from '../wire/messages/transaction.ts';
 import { expiringLike } from './expiring.ts';
 import { decodeValue, encodeVersioned } from '../wire/values/values.ts';
@@ -31,9 +36,10 @@ export function stamped(key: Key, value: Uint8Array, schemaVersion: SchemaVersio
   throw new DtpError('value-too-large', message, { key, actual, allowed });
 }
 
-/** Whether the key's space has a migration function that the stored value has not been through. */
+/** Whether the stored value has been through other migration functions than its space has, and none of a later version. */
 export function needsConversion(key: Key, value: Uint8Array): boolean {
-  return schemaVersionOf(value).version < schemaVersionFor(spaceOf(key)).oldestReader;
+  const [row, own] = [schemaVersionOf(value), schemaVersionFor(spaceOf(key))];
+  return !areCompatible(row, own) && row.oldestReader <= own.version;
 }
 
 /** What the key's space would store for a row that is not newer than the space, with the row's expiry. Throws as `decodeOf` does. */

@@ -47,7 +47,19 @@ export class Versioning implements SchemaVersion {
     // Integer names are listed in ascending order.
     this.#steps = Object.entries(migrations).map(([name, step]) => stepOf(name, step, this.version, indexes));
     this.functions = this.#steps.filter(({ convert }) => convert !== undefined).map((step) => step.version);
-    this.oldestReader = this.functions.at(-1) ?? 1;
+    this.oldestReader = this.oldestReaderAt(this.version);
+  }
+
+  /** The `oldestReader` of the rows that this version has written. */
+  oldestReaderAt(version: number): number {
+    return this.functions.findLast((each) => each <= version) ?? 1;
+  }
+
+  /** A row names the last function of its writer. @throws DtpError `space-outdated` if this definition has another there. */
+  requireSameFunctions(key: Key, row: SchemaVersion): void {
+    const expected = this.oldestReaderAt(row.version);
+    if (expected !== row.oldestReader && !this.refusesRowsBefore(row.version + 1))
+      throw otherFunctionsError(this.#space, key, row, expected);
   }
 
   /**
@@ -131,6 +143,16 @@ export function convertedRowError(space: string, key: Key, row: SchemaVersion, v
     `The row ${inspect(key)} has schema version ${row.version}, and needs a definition of space ${inspect(space)} ` +
     `with version ${row.oldestReader} or later. This program has version ${version}.`;
   return new DtpError('space-outdated', message, { space, key, reason: 'newer-row' });
+}
+
+function otherFunctionsError(space: string, key: Key, row: SchemaVersion, expected: number): DtpError {
+  const [problem, remedy] =
+    expected > row.oldestReader
+      ? [`without the function for version ${expected}`, `Move that function to a version above ${row.version}`]
+      : [`with a function for version ${row.oldestReader}, which this definition lacks`, 'Put that function back'];
+  const advice = `${remedy}, or read the row with a plain key and replace it.`;
+  const message = `The row ${inspect(key)} was written by version ${row.version} of space ${inspect(space)} ${problem}. ${advice}`;
+  return new DtpError('space-outdated', message, { space, key, reason: 'older-row', advice });
 }
 
 function removedFunctionError(space: string, key: Key, rowVersion: number, version: number): DtpError {

@@ -73,12 +73,15 @@ export class RecordEncoder {
       throw new InvalidRecord(
         `the record has schema version ${schemaVersion}, but --definitions has only ${current.version}`,
       );
-    const { name } = spaceOf(key) as SpaceDefinition;
+    const { name, versioning } = spaceOf(key) as SpaceDefinition;
     const version = schemaVersion ?? (this.#options.key === undefined ? 1 : current.version);
     if (version < (this.oldest.get(name)?.version ?? Infinity)) this.oldest.set(name, { key, version });
+    const oldestReader = entry.schemaVersion === undefined ? versioning?.oldestReaderAt(version) : entry.oldestReader;
     const value = encodeFor(
       key,
-      schemaVersion === undefined ? entry.value : convertedOf(key, encodeAsItIs({ ...entry, schemaVersion })),
+      schemaVersion === undefined
+        ? entry.value
+        : convertedOf(key, encodeAsItIs({ ...entry, schemaVersion, oldestReader })),
     );
     // A migration function removes fields on purpose.
     const isConverted = (schemaVersion ?? current.version) < current.oldestReader;

@@ -58,9 +58,9 @@ export function writeSchemaVersion(bytes: Uint8Array, at: number, { version, old
   return at + schemaVersionBytes;
 }
 
-/** Whether no migration function lies between the two versions. */
+/** Whether both have the same last migration function. */
 export function areCompatible(a: SchemaVersion, b: SchemaVersion): boolean {
-  return a.version >= b.oldestReader && b.version >= a.oldestReader;
+  return a.oldestReader === b.oldestReader;
 }
 
 function uint16At(bytes: Uint8Array, at: number): number {

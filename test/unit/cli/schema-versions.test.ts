@@ -52,6 +52,17 @@ it.each(['jsonl', 'csv'])('an export as %s is imported with each row converted o
   expect(await current.dtp('set', '["price",1]', '{"amount":3}')).toMatchObject(says(5, '--definitions'));
 });
 
+it('--schema-version says that a record has been through the functions up to it', async () => {
+  const shop = await project(inCents);
+  await shop.defined(
+    'import',
+    shop.write('new.jsonl', '{"key":["price",1],"value":{"amount":450}}'),
+    '--schema-version',
+    '2',
+  );
+  expect(await amounts(shop)).toEqual([450]);
+});
+
 it('restore-keys keeps the version of a row, and needs the definitions once a version is in force', async () => {
   const shop = await mixed();
   const { db, app, dtp, defined, before } = shop;
@@ -107,7 +118,9 @@ it('definitions that lack a function or are out of date are refused before the f
   const past = ['--space', 'price', '--at', String(before)];
   expect(await dtp('restore-keys', ...past, ...without)).toMatchObject(refusal);
   expect(await dtp('export', ...past, ...without)).toMatchObject(refusal);
-  expect(await dtp('import', file('old.jsonl'), ...without)).toMatchObject(refusal);
+  expect(await dtp('import', file('old.jsonl'), ...without)).toMatchObject(says(65, 'with a function for version 2'));
+  const first = write('first.jsonl', '{"key":["price",1],"value":{"amount":3}}');
+  expect(await dtp('import', first, ...without)).toMatchObject(refusal);
   const rows = write('new.jsonl', '{"key":["a",1],"value":0}\n{"key":["price",7],"value":{}}');
   expect(await dtp('import', rows, '--dry-run', ...outdated)).toMatchObject(says(5, 'version 2 is in force'));
   expect((await shop.defined('restore-keys', ...past, '--dry-run')).stdout).toContain('{"amount":300}');
