@@ -13,7 +13,8 @@ import { Syntax, type Reference } from './syntax.ts';
 const functionsMax = 300;
 const valuesMax = 1_000_000;
 
-const enumerations = /^(?:ForInStatement|Object,(?:keys|values|entries)|JSON,stringify)$/;
+/** The built-ins that can read fields without their names. */
+const enumerations = /^(?:Object|Reflect|JSON|URLSearchParams|util|querystring|native)\b/;
 
 const hashOf = (parts: unknown[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 12);
 const textOf = (value: unknown): string => `${typeof value} ${String(value)}`;
@@ -47,6 +48,7 @@ class Description {
   isOutline = false;
   includesThrown = false;
   readsCaughtError = false;
+  #computesNames = false;
   readonly #seen = new Map<unknown, number>();
   #functions = 0;
 
@@ -54,10 +56,10 @@ class Description {
     return [this.code, this.hasState || this.isPartial ? this.literals : this.captured];
   }
 
-  /** Whether the code names the field, or goes through all fields of an object. */
+  /** Whether the code names the field, or can read fields that it does not name. */
   mayRead(name: string): boolean {
     const isRead = (token: unknown): boolean => token === `.${name}` || enumerations.test(String(token));
-    return this.code.some(isRead) || this.captured.includes(textOf(name));
+    return this.#computesNames || this.code.some(isRead) || this.captured.includes(textOf(name));
   }
 
   skip(value: unknown): void {
@@ -81,8 +83,12 @@ class Description {
   #function(fn: () => unknown): void {
     if (++this.#functions > functionsMax) throw new RangeError('The function has too many helpers.');
     if (isNative(fn) && /^\w+$/.test(fn.name)) return void this.code.push(`native ${fn.name}`);
-    const { tokens, ownName, mutates, isOpaque, usesThis, readsCaughtError } = syntaxOf(fn, this.includesThrown);
+    const { tokens, ownName, mutates, isOpaque, usesThis, readsCaughtError, computesNames } = syntaxOf(
+      fn,
+      this.includesThrown,
+    );
     this.readsCaughtError ||= readsCaughtError;
+    this.#computesNames ||= computesNames;
     this.hasState ||= mutates;
     this.isPartial ||= isOpaque;
     let scopes: Variables[] | undefined;

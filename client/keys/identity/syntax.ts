@@ -58,6 +58,8 @@ export class Syntax {
   /** It depends on something that no variable shows. */
   isOpaque = false;
   readsCaughtError = false;
+  /** It can read a property that it does not name, as in `row[row.kind]`. */
+  computesNames = false;
   readonly #includesThrown: boolean;
   readonly #caught = new Set<object | undefined>();
   readonly #root: AnyNode | undefined;
@@ -92,6 +94,7 @@ export class Syntax {
     // The wording of an error gives no row another entry, unless the code catches and reads it.
     if (node.type === 'ThrowStatement' && !this.#includesThrown) return void this.tokens.push(node.type);
     if (node.type === 'VariableDeclarator' && node.init) return this.#declaration(node.id, node.init, scope);
+    this.computesNames ||= node.type === 'ForInStatement' || ('computed' in node && node.computed);
     this.usesThis ||= node.type === 'ThisExpression' || node.type === 'Super';
     if (node.type === 'ThisExpression') this.tokens.push(`of ${this.#functions.indexOf(scope.get('arguments'))}`);
     const target =

@@ -128,6 +128,11 @@ it.each([
   [true, (row) => new Set(['name', 'nick'].map((field) => row.user[field]))],
   [true, (row) => new Set(Object.values(row.user))],
   [true, (row) => JSON.stringify(row)],
+  [true, (row) => row.user[row.user.name]],
+  [true, ({ user: { name, [name]: value } }) => value],
+  [true, (row) => Reflect.get(row.user, row.user.name)],
+  [true, (row) => String(new URLSearchParams(row.user))],
+  [false, (row) => ({ ann: 1 })[row.user.name]],
   [false, (row) => JSON.stringify(row.user.name)],
   [false, (row) => new Set(row.users.map((user) => user.name))],
 ])('counts an added field only if the function may read it: %s for %s', (counts, fn) => {
