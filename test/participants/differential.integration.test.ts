@@ -7,7 +7,7 @@ import { requireLibrary } from '../libraries.ts';
 import { cases, compareWithReferences, expectReference, gate, steps } from './differential.ts';
 import { testFirstQuery, testLateMarker } from './first-query.ts';
 import { useOrms } from './orm-servers.ts';
-import { testOverlaps } from './overlaps.ts';
+import { testHiddenTriggers, testOverlaps } from './overlaps.ts';
 import { testPoolReads } from './pool-reads.ts';
 import { poolUsers } from './orms.ts';
 
@@ -39,6 +39,7 @@ it.each(cases(modes))('%s on %s %j runs ordinary nested transactions', async (na
 
 testPoolReads(setUp, modes);
 testOverlaps(setUp, 'read committed');
+testHiddenTriggers(setUp);
 
 describe.each(transactionUsers)('the transaction of %s', (name) => {
   it('ends local settings at every depth', async () => {

@@ -63,8 +63,11 @@ export function useOrms() {
   });
 
   /** `isHurried` shortens the waits between statements, for a test in which they can only end by their timeout. */
-  async function create(name, dialect, { isHurried, ...options }, ormOptions) {
-    const [db, pool] = [await databaseOf('current', open), once(['pool', dialect], () => poolOf(dialect))];
+  async function create(name, dialect, { isHurried, user, ...options }, ormOptions) {
+    const [db, pool] = [
+      await databaseOf('current', open),
+      once(['pool', dialect, user], () => poolOf(dialect, user && { user })),
+    ];
     const participant = (dialect === 'mysql' ? mysql : postgres)(pool, { name: dialect, ...options });
     const begin = participant.begin.bind(participant);
     if (isHurried)

@@ -4,6 +4,7 @@
  */
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { mysqld } from '../../bench/participants/sql-servers.ts';
 import { fourthRelease } from '../compat/released.ts';
 import { textOf } from './differential.ts';
 
@@ -61,12 +62,15 @@ function statementOf(dialect, step, args) {
     add: `UPDATE accounts SET n = n + 1 WHERE id = ${first}`,
     remove: `DELETE FROM accounts WHERE id = ${first}`,
     get: `SELECT n FROM accounts WHERE id = ${first}`,
+    move: `UPDATE accounts SET id = ${args[1]} WHERE id = ${first}`,
     lock: `SELECT n FROM accounts WHERE id = ${first} FOR UPDATE`,
     open: `INSERT INTO accounts VALUES (${first}, 0)`,
     member: `UPDATE members SET n = n + 1 WHERE id = ${first}`,
     lockMember: `SELECT n FROM members WHERE id = ${first} FOR UPDATE`,
     rename: `UPDATE members SET email = 'other' WHERE id = ${first}`,
     enrol: `INSERT INTO members (n, email) VALUES (0, '${first}') ${onConflict.replace('(id)', '(email)').replace('accounts', 'members')}`,
+    apply: ['INSERT INTO applications VALUES (?)', args],
+    authors: 'SELECT id FROM authors',
     archived: 'SELECT n FROM archive.accounts',
     upsert: [`INSERT INTO accounts (id, n) VALUES ${rows} ${onConflict}`, args.map(Number)],
     upsertText: `INSERT INTO accounts VALUES (${first}, abs(1)) ${onConflict};`,
@@ -110,7 +114,9 @@ async function resultOf(orm, place, program) {
       );
     const seen = await run(dialect, { a, b, pool }, program, false);
     for (const client of [a, b, pool]) {
-      await client.query(isPostgres ? 'RESET ROLE; RESET ALL' : 'SET SESSION tx_isolation = DEFAULT');
+      await client.query(
+        isPostgres ? 'RESET ROLE; RESET ALL' : 'SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ',
+      );
       client.release();
     }
     return seen;
@@ -135,6 +141,10 @@ async function resultOf(orm, place, program) {
 }
 
 const onBoth = [
+  'b.begin b.upsert.21 pool.remove.30 pool.get.30 b.commit',
+  'pool.remove.30 b.begin b.open.21 b.remove.20 pool.get.30 b.rollback',
+  'a.begin b.begin b.ensure.20 b.remove.20 a.remove.10 b.get.20 b.commit a.commit',
+  'a.begin b.begin b.add.20 a.upsert.11 b.upsert.20 a.ensure.10 b.commit a.commit',
   'a.begin a.get.10 b.begin b.get.20 a.savepoint b.commit a.release a.commit',
   'a.begin a.get.10 pool.add.30 a.rollback',
   'a.begin a.get.10 b.begin b.add.20 a.rollback b.commit',
@@ -192,11 +202,19 @@ const right = {
   ],
 };
 /** 0.4.0 runs every statement at once, and gives these a wrong result. */
+const wrongOnBoth = [
+  'a.begin a.upsert.10 pool.get.10 a.commit',
+  'a.begin a.add.10 pool.add.30 a.rollback',
+  'a.begin a.add.10 b.begin b.remove.20 a.rollback b.commit',
+  'a.begin a.add.10 b.begin b.add.20 a.get.20 b.commit a.commit',
+  'a.begin a.move.30.31 pool.get.30 a.commit',
+  'pool.remove.30 a.begin a.move.20.30 pool.get.30 a.commit',
+  'pool.remove.30 a.begin a.open.30 pool.get.30 a.commit',
+];
 const wrong = {
-  mysql: ['a.begin a.upsert.10 pool.get.10 a.commit', 'a.begin a.add.10 pool.add.30 a.rollback'],
+  mysql: wrongOnBoth,
   postgres: [
-    'a.begin a.upsert.10 pool.get.10 a.commit',
-    'a.begin a.add.10 pool.add.30 a.rollback',
+    ...wrongOnBoth,
     'a.begin a.remove.10 b.begin b.get.10 b.commit a.commit',
     'a.begin a.add.10 b.begin b.add.30 a.get.30 b.commit a.commit',
     'a.begin a.set a.defer pool.defer.2 a.commit',
@@ -282,13 +300,15 @@ export function testOverlaps(setUp, isolation, numRuns = 0) {
     });
 
     if (numRuns > 0)
-      it('a generated program has the result of a pool, or is refused', async () => {
+      it('a generated program has the result of a pool, or is refused and wrong in 0.4.0', async () => {
         let answered = 0;
         for (const program of fc.sample(interleavings(dialect), { seed: 1, numRuns, unbiased: true })) {
-          const result = await resultOf(orm, 'joined', program);
-          if (result.includes('overlaps with')) continue;
-          expect.soft(result, `${program}`).toEqual(await resultOf(orm, 'pool', program));
-          answered++;
+          const [result, expected] = [await resultOf(orm, 'joined', program), await resultOf(orm, 'pool', program)];
+          if (!result.includes('overlaps with')) expect.soft(result, `${program}`).toEqual(expected);
+          // After such a rollback, 0.4.0 is right only if the others happen to roll back too, or have changed no row.
+          else if (!result.includes('would undo their work'))
+            expect.soft(await resultOf(orm, fourthRelease, program), `refused: ${program}`).not.toEqual(expected);
+          if (Array.isArray(result)) answered++;
         }
         expect(answered).toBeGreaterThan(numRuns / 4);
       });
@@ -311,5 +331,24 @@ export function testOverlaps(setUp, isolation, numRuns = 0) {
     it.each(blocked)('%s does not mix the work on one row', async (program) => {
       expect(await resultOf(orm, 'joined', program)).toContain('overlaps with');
     });
+  });
+}
+
+export function testHiddenTriggers(setUp) {
+  it('a MySQL user without the TRIGGER privilege reads no uncommitted row of a trigger', async () => {
+    const [admin, user] = [await setUp('Kysely', 'mysql'), "teller@'127.0.0.1'"];
+    await admin.participant.identity();
+    await admin.elsewhere(`CREATE USER ${user}; GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO ${user}`);
+    if (mysqld) await admin.elsewhere(`GRANT XA_RECOVER_ADMIN ON *.* TO ${user}`);
+    const orm = await setUp('Kysely', 'mysql', { user: 'teller', isHurried: true });
+    const joined = (program) =>
+      orm.joined(async (_, pool) => run('mysql', { a: await pool.getConnection(), pool }, program, true)).catch(textOf);
+    expect(await joined('a.begin a.apply.ann pool.authors a.rollback')).toContain('overlaps with');
+    expect(await joined('pool.add.10 a.begin a.apply.ann pool.authors a.commit')).toContain('overlaps with');
+    expect(await joined('a.begin a.apply.ann pool.get.10 a.rollback')).toContainEqual([{ n: 0 }]);
+    // MariaDB shows that there is a trigger, which then counts as using all tables.
+    if (!mysqld) return;
+    expect(await joined('pool.add.10 a.begin a.apply.ann pool.get.10 a.rollback')).toContainEqual([{ n: 1 }]);
+    expect(await joined('pool.apply.bob a.begin a.add.10 pool.authors a.rollback')).toContainEqual([{ id: 'bob' }]);
   });
 }

@@ -63,8 +63,14 @@ const simpleTarget = new RegExp(
   'dis',
 );
 
-/** A query for the rows of an update, delete or locking read. Undefined unless it has one table, and a condition without side effects. */
-export function selectRowsOf(statement: string): string | undefined {
+/** Both are SQL. */
+export interface Selection {
+  readonly table: string;
+  readonly condition: string;
+}
+
+/** The rows of an update, delete or locking read. Undefined unless it has one table, and a condition without side effects. */
+export function selectionOf(statement: string): Selection | undefined {
   const text = withoutComments(statement);
   const code = text.replaceAll(inertText, (inert) => '_'.repeat(inert.length));
   const { updated, read = updated, condition } = simpleTarget.exec(code)?.indices?.groups ?? {};
@@ -72,7 +78,24 @@ export function selectRowsOf(statement: string): string | undefined {
   const isComplex = /[@;]|\b(?:(?!(?:and|or|not|in)\b)\w+\s*\(|(?:order|group|having|limit|returning|for|lock)\b)/i;
   return isComplex.test(code.slice(...condition))
     ? undefined
-    : `SELECT * FROM ${text.slice(...read)} WHERE ${text.slice(...condition)}`;
+    : { table: text.slice(...read), condition: text.slice(...condition) };
+}
+
+/** Whether an update or upsert may change a column of the condition. `computed`: the columns that the server changes by itself. */
+export function mayChange(statement: string, condition: string, computed: readonly string[]): boolean {
+  const codeOf = (text: string): string =>
+    text.replaceAll(inertText, (inert) => (/^[`"]/.test(inert) ? inert : ' ')).toLowerCase();
+  // Such names would be misread below.
+  if (
+    codeOf(statement + condition)
+      .match(inertText)
+      ?.some((name) => !/^.\w+.$/.test(name))
+  )
+    return true;
+  const [, assignments = ''] = /\bupdate\b(.*?)(?:\swhere\b|$)/s.exec(codeOf(statement)) ?? [];
+  const assigned = assignments.match(/[\p{L}\w$]+(?=[`"]?\s*:?=)/gu) ?? [];
+  const used = new Set(codeOf(condition).match(/[\p{L}\w$]+/gu));
+  return [...assigned, ...computed].some((name) => used.has(name.toLowerCase()));
 }
 
 /** Whether a column of this type stores the SQL value without rounding or cutting it. */

@@ -6,18 +6,20 @@ import { hasView, type Definition, type Effect } from '../nesting/indirect-use.t
 import {
   inertText,
   isStoredAsIs,
+  mayChange,
   selectDefinitions,
-  selectRowsOf,
+  selectionOf,
   selectTables,
   showsTriggers,
   takesSnapshot,
   withoutComments,
   withLocks,
+  type Selection,
 } from './reads.ts';
 import type { SavepointHost, Scope, Statement } from '../nesting/host.ts';
 import type { Overlap, WriteOrder } from '../nesting/overtaking-writes.ts';
-import type { OpenWrites, Query } from '../nesting/spare-reads.ts';
-import { isWriting, traitsOf } from '../nesting/statement-traits.ts';
+import type { HiddenTriggers, OpenWrites, Query } from '../nesting/spare-reads.ts';
+import { isSavepointCommand, isWriting, traitsOf } from '../nesting/statement-traits.ts';
 import { conflictCondition, insertIn, type KeyColumn } from '../nesting/upserts.ts';
 
 export interface MysqlBranch {
@@ -51,7 +53,7 @@ async function bytesIn(connection: PoolConnection, { text, values }: Query, time
   return (await connection.query(options, values as never))[0] as unknown[];
 }
 
-interface Locked {
+interface Locked extends Selection {
   readonly rows: readonly unknown[];
   /** The statement selects by unique keys, and each has a row. */
   readonly isByKey: boolean;
@@ -59,13 +61,15 @@ interface Locked {
 
 /** A larger table is not worth locking. */
 const comparedRowsMax = 1_000;
+const lockingRead = ({ table, condition }: Selection): string =>
+  `SELECT * FROM ${table} WHERE ${condition} LIMIT ${comparedRowsMax + 1} FOR UPDATE`;
 /** A statement that does nothing else. */
 const loneRelease = /^(?:select|do)\s+release_lock\s*\((?:[^()]|\([^()]*\))*\)(?:\s+(?:as\s+)?\w+)?[\s;]*$/;
 /** Reading the counter costs a round trip, so the branches of a participant do it only after one of them has needed it. */
 const needsCounter = new WeakSet<object>();
 /** By participant, the queries whose shared lock was followed by a deadlock in a write to their table. */
 const precedeWrites = new WeakMap<object, Set<string>>();
-const checkedForTriggers = new WeakSet<object>();
+const hidesTriggers = new WeakMap<object, boolean>();
 const deadlock = 1213;
 const rememberedQueriesMax = 1_000;
 
@@ -85,6 +89,8 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
   #counterAtSnapshot: string | undefined;
   /** The table of each query that has got a shared lock. */
   readonly #sharedReads = new Map<string, string>();
+  /** By the text of a statement, and by its words without the values. */
+  readonly #usesOtherTables = new Map<string, boolean>();
 
   constructor(connection: PoolConnection, branch: MysqlBranch) {
     this.owner = branch.owner;
@@ -162,40 +168,71 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     const probe =
       select === undefined || hasView(effects)
         ? undefined
-        : this.#onSpare({ text: `${select} NOWAIT` }, 'REPEATABLE READ', limitMs, 'WRITE');
+        : this.#onSpare({ text: `${lockingRead(select)} NOWAIT` }, 'REPEATABLE READ', limitMs, 'WRITE');
     const unlocked = await probe?.catch(() => undefined);
     const own = await this.#lockRows(select, write);
     if (own !== undefined && isDeepStrictEqual(own.rows, unlocked)) return 'disjoint';
-    if (own !== undefined && open !== undefined && (await this.#areOtherRows(own, effects, open)))
-      return own.isByKey ? 'disjoint' : 'after';
+    const order = own && open && (await this.#orderByRows(own, effects, open));
+    if (order !== undefined) return order;
     const waits = own?.isByKey === true || !/^update\b|\b(?:select|join|using)\b/.test(traitsOf(write.text).words);
     return waits || hasSnapshot(await this.isolation()) ? 'after' : 'unknown';
   }
 
-  /** The server does not show who has written a row. But a unique key finds the row of an earlier statement again. */
-  async #areOtherRows({ rows, isByKey }: Locked, effects: readonly Effect[], open: OpenWrites): Promise<boolean> {
+  /**
+   * Undefined if the open transaction may have used the same rows. The server does not show who has written a row. But it finds
+   * contradictory conditions, and a unique key finds the row of an earlier statement again.
+   */
+  async #orderByRows(own: Locked, effects: readonly Effect[], open: OpenWrites): Promise<WriteOrder | undefined> {
+    const { rows, isByKey } = own;
     const [direct, view] = effects.filter(({ isInCode }) => isInCode !== true);
     const usesTable = ({ tables }: Effect): boolean => tables?.some((table) => direct?.tables?.includes(table)) ?? true;
-    if (view !== undefined || open.effects.some((each) => usesTable(each) && (each.kind === 'insert' || 'sql' in each)))
-      return false;
+    const mayAddRow = ({ kind }: Effect): boolean => kind === 'insert' && rows.length > 0;
+    if (view !== undefined || open.effects.some((each) => usesTable(each) && (mayAddRow(each) || 'sql' in each)))
+      return undefined;
+    let order: WriteOrder = 'disjoint';
     for (const query of open.queries.filter(({ text }) => usesTable(traitsOf(text)))) {
       // A row that exists was not deleted.
       if (isByKey && traitsOf(query.text).words.startsWith('delete')) continue;
-      const other = await this.#lockRows(await this.#selectRowsOf(query, open.effects), query);
-      if (other?.isByKey !== true) return false;
-      if (rows.some((row) => other.rows.some((each) => isDeepStrictEqual(row, each)))) return false;
+      const select = await this.#selectRowsOf(query, open.effects);
+      if (select !== undefined && (await this.#excludes(own, select, query, open))) continue;
+      const other = await this.#lockRows(select, query);
+      if (other?.isByKey !== true) return undefined;
+      if (rows.some((row) => other.rows.some((each) => isDeepStrictEqual(row, each)))) return undefined;
+      if (!isByKey) order = 'after';
     }
-    return true;
+    return order;
   }
 
-  /** A query that locks the existing rows of the statement. */
-  async #selectRowsOf({ text, values }: Query, effects: readonly Effect[]): Promise<string | undefined> {
+  /** Whether no row of the earlier statement has met the condition of `own`, either before or after that statement. */
+  async #excludes(own: Locked, earlier: Selection, { text, values }: Query, open: OpenWrites): Promise<boolean> {
+    const isImpossible = async (condition: string): Promise<boolean> =>
+      (await this.#planOf({ ...own, condition }).catch(() => [])).at(-1) === 'Impossible WHERE';
+    // The time was another one when that statement ran.
+    if (/\b(?:current_|local|utc_)(?:date|time)/i.test(earlier.condition)) return false;
+    if (!(await isImpossible(`(${own.condition}) AND (${earlier.condition})`))) return false;
+    if (own.rows.length === 0) return true;
+    // A trigger can change any column, and an upsert with a generated key has no condition that describes its new row.
     const statement = this.#connection.format(text, values as never);
-    const select = selectRowsOf(statement) ?? (await this.#selectConflicts(statement, effects));
-    return select && `${select} LIMIT ${comparedRowsMax + 1} FOR UPDATE`;
+    if (open.effects.some((each) => 'sql' in each && each.isCascade !== true)) return false;
+    if ((insertIn(statement, inertText)?.rows.length ?? 1) > 1 || (await isImpossible(earlier.condition))) return false;
+    const computed = await rowsIn(
+      this.#connection,
+      `SHOW COLUMNS FROM ${own.table} WHERE Extra RLIKE ' GENERATED|on update'`,
+    );
+    return !mayChange(
+      statement,
+      earlier.condition,
+      computed.map(([name = '']) => name),
+    );
   }
 
-  async #selectConflicts(statement: string, effects: readonly Effect[]): Promise<string | undefined> {
+  /** The existing rows that the statement can use. */
+  async #selectRowsOf({ text, values }: Query, effects: readonly Effect[]): Promise<Selection | undefined> {
+    const statement = this.#connection.format(text, values as never);
+    return selectionOf(statement) ?? this.#selectConflicts(statement, effects);
+  }
+
+  async #selectConflicts(statement: string, effects: readonly Effect[]): Promise<Selection | undefined> {
     const connection = this.#connection;
     const insert = insertIn(statement, inertText);
     // A trigger can change the key.
@@ -219,18 +256,22 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
       ]);
     }
     const condition = conflictCondition(insert, [...keys.values()]);
-    return condition && `SELECT * FROM ${insert.table} WHERE ${condition}`;
+    return condition === undefined ? undefined : { table: insert.table, condition };
   }
 
-  async #lockRows(select: string | undefined, { text, values }: Query): Promise<Locked | undefined> {
+  async #lockRows(select: Selection | undefined, { text, values }: Query): Promise<Locked | undefined> {
     if (select === undefined) return undefined;
-    const rows = await bytesIn(this.#connection, { text: select });
+    const rows = await bytesIn(this.#connection, { text: lockingRead(select) });
     if (rows.length > comparedRowsMax) return undefined;
     const insert = insertIn(this.#connection.format(text, values as never), inertText);
     const isComplete = rows.length === (insert?.rows.length ?? 1);
-    if (insert !== undefined || !isComplete) return { rows, isByKey: isComplete };
-    const plan = (await rowsIn(this.#connection, `EXPLAIN FORMAT=JSON ${select}`)).join();
-    return { rows, isByKey: plan.match(/(?<="access_type": ")\w+/g)?.join() === 'const' };
+    if (insert !== undefined || !isComplete) return { ...select, rows, isByKey: isComplete };
+    // MySQL has one more column before the access type than MariaDB.
+    return { ...select, rows, isByKey: (await this.#planOf(select)).slice(3, 5).includes('const') };
+  }
+
+  async #planOf(select: Selection): Promise<string[]> {
+    return (await rowsIn(this.#connection, `EXPLAIN FORMAT=TRADITIONAL ${lockingRead(select)}`))[0] ?? [];
   }
 
   async #onSpare(query: Query, level: string, limitMs: number, mode: 'ONLY' | 'WRITE' = 'ONLY'): Promise<unknown[]> {
@@ -272,7 +313,7 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
   }
 
   async definitions(names: readonly string[], purpose: 'overlap' | 'snapshot'): Promise<Definition[]> {
-    if (purpose === 'overlap' && !checkedForTriggers.has(this.owner)) await this.#warnOfHiddenTriggers();
+    if (purpose === 'overlap' && !hidesTriggers.has(this.owner)) await this.#warnOfHiddenTriggers();
     return rowsIn(this.#connection, selectDefinitions(this.#connection.escape(names), purpose === 'overlap'));
   }
 
@@ -283,11 +324,53 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     const grants = version.includes('MariaDB')
       ? undefined
       : await rowsIn(this.#connection, 'SHOW GRANTS').catch(() => undefined);
-    checkedForTriggers.add(this.owner);
-    if (grants === undefined || showsTriggers(grants.flat(), database)) return;
+    hidesTriggers.set(this.owner, grants !== undefined && !showsTriggers(grants.flat(), database));
+    if (this.hiddenTriggers === undefined) return;
     this.warn(
       'MySQL may hide triggers from this user, so a query beside a nested transaction can see uncommitted rows that they write. ' +
         'Grant the user TRIGGER on the database.',
+    );
+  }
+
+  get hiddenTriggers(): HiddenTriggers | undefined {
+    return hidesTriggers.get(this.owner) === true ? this : undefined;
+  }
+
+  async mayRunFor(texts: readonly string[]): Promise<boolean> {
+    for (const text of texts) {
+      const mayRun = this.#usesOtherTables.get(text) ?? (await this.#opensOtherTables(text).catch(() => true));
+      this.#usesOtherTables.set(text, mayRun);
+      if (mayRun) return true;
+    }
+    return false;
+  }
+
+  /** EXPLAIN opens the tables of a statement's triggers too, and the session counts two lock calls for each table. */
+  async #opensOtherTables(text: string): Promise<boolean> {
+    const { kind, words } = traitsOf(text);
+    if (kind === 'read' || kind === 'lock' || isSavepointCommand(text)) return false;
+    // EXPLAIN would execute a second statement, and may evaluate a subquery.
+    if (!isWriting(traitsOf(text)) || /;\s*\S/.test(text) || /\bselect\b/.test(words)) return true;
+    const shape = words.replaceAll(/\b\d+\b/g, '?');
+    const known = this.#usesOtherTables.get(shape);
+    if (known !== undefined) return known;
+    const count = async (): Promise<number> =>
+      Number((await rowsIn(this.#connection, "SHOW SESSION STATUS LIKE 'Handler_external_lock'"))[0]?.[1]);
+    const before = await count();
+    await this.#connection.query(`EXPLAIN ${text.replaceAll('?', 'NULL')}`);
+    const opensOthers = (await count()) - before > 2;
+    this.#usesOtherTables.set(shape, opensOthers);
+    return opensOthers;
+  }
+
+  async seesUncommitted(query: Query, limitMs: number): Promise<boolean> {
+    const at = (level: string): Promise<unknown> => this.#onSpare(query, level, limitMs).catch(() => undefined);
+    const [committed, uncommitted] = [await at('READ COMMITTED'), await at('READ UNCOMMITTED')];
+    if (committed === undefined || uncommitted === undefined || isDeepStrictEqual(committed, uncommitted)) return false;
+    // The rows may be those of another connection, which may also have committed meanwhile.
+    return (
+      isDeepStrictEqual(uncommitted, await this.rowsOf(query)) &&
+      isDeepStrictEqual(committed, await at('READ COMMITTED'))
     );
   }
 

@@ -48,6 +48,8 @@ export interface Call<Result> {
   agreedAt?: number;
   /** A spare connection cannot confirm its result. Comparing again would delay the nested transaction at each of its pauses. */
   hasDiffered?: boolean;
+  /** It would see rows that a hidden trigger has written for one of these transactions. */
+  waitsFor?: readonly Nested[];
   /** It has waited in vain, and no other statement can run. */
   isOverdue?: boolean;
 }

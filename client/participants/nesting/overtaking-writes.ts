@@ -65,7 +65,7 @@ export class OvertakingWrites {
     // No plan shows the rows that a cascade has removed. A write would wait for them, but a query must see them.
     const unplanned = effects.filter((each) => isCodeWithRows(each) || (each.isCascade && !isWriting(write.traits)));
     const isComplete = queries.length < writesMax && !overlap(unplanned, wanted);
-    const known = isComplete ? { queries, effects } : undefined;
+    const known = isComplete ? { queries, effects, depth: open.depth } : undefined;
     return this.#host.orderOf({ write, effects: wanted, open: known, limitMs: checkLimitMs(this.#guard) });
   }
 

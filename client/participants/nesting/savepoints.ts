@@ -93,19 +93,27 @@ export class Savepoints<Result> {
     const access = (): Access => (verb === undefined ? this.#accessOfCall(call) : 'free');
     const inspect = async (isFinal: boolean): Promise<unknown> =>
       access() === 'conflicting' && this.#inspect(call, isFinal);
-    return this.#turns.run(borrower, { access, inspect, isOfTransaction: borrower.open.length > 0 }, async () => {
-      // The branch may have ended while the statement waited.
-      this.#guard.check();
-      if (verb === undefined) return this.#send(call);
-      if (!['begin', 'start', 'set'].includes(verb))
-        return this.#end(borrower, verb === 'commit' || verb === 'end', statement);
-      const isForBranch = verb === 'set' && this.#host.setsRunningTransaction;
-      if (level !== undefined) await this.#requireLevel(level, isForBranch);
-      const wanted = { ...(level && { level }), ...(statement.command.includes('read only') && { isReadOnly: true }) };
-      if (verb === 'set') Object.assign(borrower.open.at(-1) ?? borrower.modes, wanted);
-      else this.#begin(borrower, wanted, isConcurrent);
-      return this.#host.resultOf(verb);
-    });
+    const confirm = (): Promise<boolean> | undefined => (verb === undefined ? this.#confirm(call) : undefined);
+    return this.#turns.run(
+      borrower,
+      { access, inspect, confirm, isOfTransaction: borrower.open.length > 0 },
+      async () => {
+        // The branch may have ended while the statement waited.
+        this.#guard.check();
+        if (verb === undefined) return this.#send(call);
+        if (!['begin', 'start', 'set'].includes(verb))
+          return this.#end(borrower, verb === 'commit' || verb === 'end', statement);
+        const isForBranch = verb === 'set' && this.#host.setsRunningTransaction;
+        if (level !== undefined) await this.#requireLevel(level, isForBranch);
+        const wanted = {
+          ...(level && { level }),
+          ...(statement.command.includes('read only') && { isReadOnly: true }),
+        };
+        if (verb === 'set') Object.assign(borrower.open.at(-1) ?? borrower.modes, wanted);
+        else this.#begin(borrower, wanted, isConcurrent);
+        return this.#host.resultOf(verb);
+      },
+    );
   }
 
   /** Gives the branch the isolation level of an ORM if that is still possible. Resolves to the borrower for the ORM's statements. */
@@ -146,8 +154,18 @@ export class Savepoints<Result> {
     );
   }
 
+  #confirm(call: Call<Result>): Promise<boolean> | undefined {
+    const others = this.#host.rows.hiddenTriggers === undefined ? [] : this.#othersOf(call.borrower);
+    if (others.length === 0) return undefined;
+    return this.#spare.seesHiddenTrigger(call.statement, call.traits(), others).then((sees) => {
+      if (sees) call.waitsFor = others;
+      return !sees;
+    });
+  }
+
   #accessOfCall(call: Call<Result>): Access {
     const { borrower, enclosing, traits, agreedAt, isOverdue } = call;
+    if (call.waitsFor?.some(({ isOpen }) => isOpen)) return 'conflicting';
     if (agreedAt === this.#sent) return 'independent';
     const others = this.#othersOf(borrower);
     if (!noteIndirectSettings(others, this.#indirect) && traits() !== harmless) return 'conflicting';
@@ -275,11 +293,13 @@ export class Savepoints<Result> {
       await suspend(others.filter(hasSettings));
       call.isOverdue = isFinal;
       if (!others.some(hasSettings) && this.#accessOfCall(call) !== 'conflicting') return;
-      call.hasDiffered ||= own.length > 0 || !(await this.#spare.agree(statement, traits(), this.#started));
       // Waiting keeps the order, so a lock or a new transaction overtakes only as a last resort.
       const isDue = (isFinal || own.at(-1)?.scope !== undefined) && this.#orms.accessOf(call.enclosing) === 'free';
       const mayCheck = isDue && !own.some(isSuspended) && !others.some(imposesModes);
-      if (!call.hasDiffered || (mayCheck && (await this.#writes.isDisjoint(await this.#record(call), others))))
+      const mayCompare = own.length === 0 || (mayCheck && traits().kind === 'read' && !hasSnapshot(this.#level));
+      if (mayCompare) call.hasDiffered ||= !(await this.#spare.agree(statement, traits(), others));
+      const hasAgreed = mayCompare && !call.hasDiffered;
+      if (hasAgreed || (mayCheck && (await this.#writes.isDisjoint(await this.#record(call), others))))
         call.agreedAt = this.#sent;
     } catch (error) {
       // In PostgreSQL, the failure has aborted the savepoints, unless they were aborted already.
@@ -383,6 +403,7 @@ export class Savepoints<Result> {
       nested.hasOldSnapshot = this.#reads.isOld(this.#level);
       nested.followsGuardedWrite = this.#locks.isGuarding;
       nested.scope = await this.#host.open(`dtp_nested_${++this.#savepoints}`, nested.isReadOnly === true);
+      nested.depth = this.#started.length;
       this.#started.push(nested);
     }
     if (nested.isMixed && /\brollback\b/.test(traits.words)) throw this.#refuseRollback();

@@ -26,9 +26,19 @@ export interface OpenWrites {
   readonly effects: readonly Effect[];
   /** Others have sent them inside the open transactions, whose own rows do not count. */
   readonly areOvertaking?: boolean;
+  readonly depth?: OpenWork['depth'];
+}
+
+export interface HiddenTriggers {
+  /** Whether one of these writes may use a table that it does not name. */
+  mayRunFor(texts: readonly string[]): Promise<boolean>;
+  /** True only if the branch's uncommitted rows change the query's result. */
+  seesUncommitted(query: Query, limitMs: number): Promise<boolean>;
 }
 
 export interface SpareHost {
+  /** Set once it is known that the server may hide triggers from this user. */
+  readonly hiddenTriggers?: HiddenTriggers | undefined;
   /** The rows as text. With `spareLimitMs`, it uses a read-only spare connection. */
   rowsOf(query: Query, spareLimitMs?: number): Promise<unknown>;
   /** The same on a spare connection. It rejects if the query meets a row that an open transaction has written. */
@@ -39,6 +49,8 @@ export interface SpareHost {
 
 /** What an open nested transaction has done. */
 export interface OpenWork {
+  /** The number of transactions that had a savepoint when it got its own. */
+  depth?: number | undefined;
   /** One of each shape. */
   readonly statements: Map<string, Traits>;
   /** Those of the kind `write`, up to `writesMax`. */
@@ -54,6 +66,8 @@ export const checkLimitMs = (guard: Guard): number => Math.max(1, Math.floor((gu
 /** The texts are parsed only when they are needed. Beyond this length, the branch may have done anything. */
 const textLengthMax = 1_000_000;
 const setting = /\bset_config\b|\bset\s+(?:local|session|role)\b/;
+/** Locks and variables outlast a rollback. */
+const lasting = /_lock\w*\s*\(|:=/;
 /** These have other values on another connection. */
 const sessionValue = /(?<![<@])@\w|\b(?:last_insert_id|currval|lastval)\b/;
 
@@ -87,8 +101,7 @@ export class SpareReads {
     const isQuery = traits.kind === 'read' || (traits.kind === 'lock' && !takesLock(traits));
     if (!isQuery || this.#length > textLengthMax) return false;
     const reads = await this.#indirect.load([withoutAssumedTables(traits)]);
-    // Locks and variables outlast a rollback.
-    if (reads.some((each) => each.tables === null || /_lock\w*\s*\(|:=/.test(each.words))) return false;
+    if (reads.some((each) => each.tables === null || lasting.test(each.words))) return false;
     const tables = new Set(reads.flatMap((each) => each.tables ?? []));
     if (hidden.length > 0 && (await this.#isUntouched(query, reads, tables, hidden))) return true;
     if (reads.some((each) => sessionValue.test(each.words))) return false;
@@ -103,6 +116,27 @@ export class SpareReads {
     const current = await reading?.catch(() => undefined);
     this.#guard.check();
     return current !== undefined && isDeepStrictEqual(current, await host.rowsOf(query));
+  }
+
+  /** Whether the query sees uncommitted rows that only a hidden trigger of the `open` transactions can have written. */
+  async seesHiddenTrigger(query: Query, traits: Traits, open: readonly OpenWork[]): Promise<boolean> {
+    const triggers = this.#host.hiddenTriggers;
+    const reads = await this.#indirect.load([withoutAssumedTables(traits)]);
+    if (
+      triggers === undefined ||
+      traits.kind !== 'read' ||
+      reads.some((each) => each.tables === null || lasting.test(each.words))
+    )
+      return false;
+    const textsOf = (isOpen: boolean): string[] =>
+      [...this.#sent].filter(([, nested]) => open.includes(nested as OpenWork) === isOpen).map(([text]) => text);
+    if (!(await triggers.mayRunFor(textsOf(true)))) return false;
+    const [visible, tables] = [textsOf(false), new Set(reads.flatMap((each) => each.tables ?? []))];
+    const earlier = await this.#indirect.load(visible.map((text) => withoutAssumedTables(traitsOf(text))));
+    const isWritingCode = ({ isInCode, kind }: Effect): boolean => isInCode === true && kind !== 'read';
+    if (earlier.some((each) => mayAffect(each, tables) || isWritingCode(each)) || (await triggers.mayRunFor(visible)))
+      return false;
+    return triggers.seesUncommitted(query, checkLimitMs(this.#guard));
   }
 
   async #isUntouched(

@@ -15,6 +15,8 @@ export type Access = 'free' | 'independent' | 'overtaking' | 'conflicting';
 interface Turn {
   readonly access: () => Access;
   readonly inspect?: ((isFinal: boolean) => Promise<unknown>) | undefined;
+  /** A last check before it runs. After false it waits again, so its access must have changed. */
+  readonly confirm?: (() => Promise<boolean> | undefined) | undefined;
   /** It starts or continues a transaction, which more often follows the open one than is awaited by it. */
   readonly isOfTransaction?: boolean | undefined;
   readonly start: () => Promise<void>;
@@ -52,7 +54,9 @@ export class StatementTurns<Borrower> {
     return new Promise((resolve, reject) => {
       const start = async (): Promise<void> => {
         try {
-          resolve(await work());
+          const confirming = turn.confirm?.();
+          if (confirming === undefined || (await confirming)) resolve(await work());
+          else this.#waiting.set(borrower, [{ ...turn, start, reject }, ...(this.#waiting.get(borrower) ?? [])]);
         } catch (error) {
           reject(error as Error);
         }

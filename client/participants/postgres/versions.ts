@@ -57,9 +57,9 @@ const selectMentioned = String.raw`
     AND strpos(regexp_replace(concat(' ', $1::text, ' '), '\W+', ' ', 'g'),
       regexp_replace(' ' || lower(relname) || ' ', '\W+', ' ', 'g')) > 0`;
 /** A savepoint that has written holds a lock on its own ID until it ends. The oldest lock is that of the branch. */
-const ageOfSavepoints = `
+const ageOfSavepoint = (depth = 0): string => `SELECT min(age) FROM (
   SELECT age(transactionid) FROM pg_catalog.pg_locks WHERE locktype = 'transactionid' AND pid = pg_backend_pid()
-  ORDER BY 1 DESC OFFSET 1 LIMIT 1`;
+  ORDER BY 1 DESC OFFSET 1 LIMIT ${depth + 1}) AS savepoints`;
 const selectOwnIds = `
   SELECT transactionid::text AS id FROM pg_catalog.pg_locks WHERE locktype = 'transactionid' AND pid = pg_backend_pid()`;
 const versionsMax = 100_000;
@@ -197,7 +197,11 @@ export class PostgresVersions {
       const writer = `xmin::text ${writes.areOvertaking ? '= ANY' : '<> ALL'}('{${ids.join()}}')`;
       await this.#client.query('SET LOCAL constraint_exclusion = on');
       for (const scan of scans) {
-        if (await this.#exists(`SELECT FROM ${sourceOf(scan)} AND age(xmin) <= (${ageOfSavepoints}) AND ${writer}`))
+        if (
+          await this.#exists(
+            `SELECT FROM ${sourceOf(scan)} AND age(xmin) <= (${ageOfSavepoint(writes.depth)}) AND ${writer}`,
+          )
+        )
           return false;
         for (const [other, write] of removed.filter(([{ table }]) => table === scan.table)) {
           const text = `SELECT FROM (SELECT * FROM ${sourceOf(other)}) AS ${scan.alias} WHERE ${scan.condition}`;
