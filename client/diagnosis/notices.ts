@@ -278,6 +278,18 @@ const notices: readonly Notice[] = [
     manual: 'runbook.md#there-is-no-recent-backup',
   },
   {
+    id: 'backup-stops-writes',
+    level: 'critical',
+    find: atEach(({ backup }) => {
+      const { user, message } = backup?.writesStopped ?? {};
+      return message !== undefined && `the backup${user ? ` of user ${user}` : ''} has stopped the writes: ${message}`;
+    }),
+    title: 'A backup has stopped the writes',
+    meaning: 'Another database may own the series, so no restore would have further writes of this one.',
+    commands: [run('If this database is the one to keep', 'backup --retire')],
+    manual: 'runbook.md#a-backup-has-stopped-the-writes',
+  },
+  {
     id: 'backup-behind',
     find: (nodes) =>
       streamsOf(nodes)

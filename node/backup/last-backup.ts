@@ -44,7 +44,7 @@ export interface LastBackupOptions {
   readonly topology: Pick<Topology, 'view'>;
   readonly startedAtMs: number;
   readonly leadNotes: Pick<LeadNotes, 'all' | 'tick'>;
-  readonly writeFence: Pick<WriteFence, 'renew' | 'adopt' | 'withdrawPermits'>;
+  readonly writeFence: Pick<WriteFence, 'cause' | 'renew' | 'adopt' | 'withdrawPermits'>;
 }
 
 export class LastBackup {
@@ -74,7 +74,9 @@ export class LastBackup {
     const [records, source] = [this.#current(), this.#read(sourceKey)];
     const reports = records.flatMap(({ report }) => report ?? []);
     const clockNotes = this.#options.leadNotes.all;
+    const writesStopped = this.#options.writeFence.cause;
     const others = {
+      ...(writesStopped && { writesStopped }),
       ...(reports.length > 0 && {
         lagMs: Math.max(...reports.map(({ lagMs }) => lagMs)),
         isBehind: reports.some(isBehind),
@@ -127,13 +129,14 @@ export class LastBackup {
       const record = parseRecord(text);
       if (record === null)
         return client.send([Tag.failed, request, 'invalid-argument', 'That is not a backup record.']);
-      const { name, report, facts } = record;
+      const { name, report, facts, refusal } = record;
       const live = status.records?.find((each) => each.name === name)?.report;
       // A process that has not noticed the writer yet must not replace its report.
       if (report?.isWriting === false && !facts && live?.isWriting === true && live.sender !== report.sender)
         return client.send([Tag.statusIs, request, {}]);
       if (report !== undefined && !isOutdated(status.records ?? [], record)) writeFence.renew(name, report, client);
-      commit(this.#replacement(withRecord(this.#stored(), record, wallMs)), report ? name : undefined);
+      const signed = refusal ? { ...record, refusal: { ...refusal, user: client.account?.user ?? null } } : record;
+      commit(this.#replacement(withRecord(this.#stored(), signed, wallMs)), report ? name : undefined);
     } else if (lagMs === null)
       commit(
         this.#replacement(

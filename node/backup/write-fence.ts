@@ -6,7 +6,7 @@ import type { Clock } from '../../client/wire/environment.ts';
 import { refusalIn } from '../../client/wire/messages/backup-records.ts';
 import { addNames, fieldsOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
-import type { BackupRecord, StreamReport } from '../../client/wire/messages/survey.ts';
+import type { BackupRecord, BackupStatus, StreamReport } from '../../client/wire/messages/survey.ts';
 import { parseBody } from '../commit/body.ts';
 import type { Client } from '../commit/client.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -19,7 +19,7 @@ export interface WriteFenceOptions {
 interface Deadline {
   readonly sender: string | undefined;
   /** The connection of an embedded database has no heartbeats, so it stays open while its process is paused. */
-  readonly client: Pick<Client, 'open'>;
+  readonly client: Pick<Client, 'open' | 'account'>;
   /** The monotonic clock stands still while a machine is suspended, so the time of day counts too. */
   readonly monotonicMs: number;
   readonly wallMs: number;
@@ -44,6 +44,7 @@ export class WriteFence {
   /** By the name of the target. A node starts without any, unless it takes over from another process. */
   readonly #deadlines = new Map<string, Deadline>();
   #refusal: string | undefined;
+  #refusedBy: string | null = null;
   /** The acknowledgements of commits that were under way when a permit ended. */
   #held: (() => void)[] = [];
   #tickedAtMs: number;
@@ -51,6 +52,12 @@ export class WriteFence {
   constructor(options: WriteFenceOptions) {
     this.#options = options;
     this.#tickedAtMs = options.machineClock.monotonicMs();
+  }
+
+  get cause(): BackupStatus['writesStopped'] {
+    if (this.#refusal !== undefined) return { message: this.#refusal, user: this.#refusedBy };
+    const lapsed = [...this.#deadlines.values()].find((each) => this.#hasPassed(each));
+    return lapsed && { message: asking, user: lapsed.client.account?.user ?? null };
   }
 
   /** A report without a permit withdraws that of its sender. One from the writer withdraws anyone's. */
@@ -70,6 +77,7 @@ export class WriteFence {
 
   adopt(records: readonly BackupRecord[]): void {
     this.#refusal = refusalIn(records);
+    this.#refusedBy = records.find((each) => refusalIn([each]) !== undefined)?.refusal?.user ?? null;
     this.#release();
   }
 

@@ -93,7 +93,7 @@ export interface BackupRecord {
   /** The ID of the lease with which a process of this database has last written to the series. */
   readonly lease?: string;
   /** Another database has taken the series over from the run with this epoch. Null withdraws it. */
-  readonly refusal?: { readonly epoch: number; readonly message: string } | null;
+  readonly refusal?: { readonly epoch: number; readonly message: string; readonly user?: string | null } | null;
 }
 
 export interface ClockNote {
@@ -107,6 +107,8 @@ export interface ClockNote {
 }
 
 export interface BackupStatus {
+  /** Why this node accepts no writes, and the user whose backup has reported that. */
+  readonly writesStopped?: { readonly message: string; readonly user: string | null };
   /** The time of the newest backup's snapshot; null if none is recorded. */
   readonly atMs: number | null;
   /** The node's uptime if none is recorded. */

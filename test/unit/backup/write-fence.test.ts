@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest';
 import { RawCluster } from '../../../client/backup/cluster.ts';
+import { retireContinuous } from '../../../client/backup/stream/continuous.ts';
 import { writeRecord } from '../../../client/backup/stream/records.ts';
+import { noticesOf } from '../../../client/diagnosis/notices.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { WriteFence } from '../../../node/backup/write-fence.ts';
@@ -39,8 +41,8 @@ it.each([true, false])('another process withdraws the permit only if it is the w
 
 it.each([
   ['unavailable', { report: { ...report, permit: { forMs: 0, untilMs: 0 } } }],
-  ['backup-refused', { refusal: { epoch: 9, message: 'stop' } }],
-])('a user who may only back up makes all writes fail with %s, and can still be removed', (code, fields) =>
+  ['backup-refused', { refusal: { epoch: 9, message: 'stop', user: 'bob' } }],
+])('a user who may only back up makes all writes fail with %s, until an administrator ends that', (code, fields) =>
   inCluster(
     async ({ db, cluster }) => {
       const [ann, bob] = await Promise.all(['ann', 'bob'].map((user) => cluster.connect({ user })));
@@ -48,10 +50,15 @@ it.each([
       await expect(stop(bob)).rejects.toMatchObject({ code: 'not-allowed' });
       await stop(ann);
       for (const each of [bob, db]) await expect(each.set('a', 1, { timeoutMs: 500 })).rejects.toMatchObject({ code });
+      const cause = async () => noticesOf(await db.status()).find(({ id }) => id === 'backup-stops-writes')?.details[0];
+      expect(await cause()).toContain('user ann');
       await expect(db.access.removeUser('ann', { timeoutMs: 3_000 })).rejects.toMatchObject({
         code: 'outcome-unknown',
       });
       expect((await db.access.users()).map(({ name }) => name)).not.toContain('ann');
+      await retireContinuous(new RawCluster(routerOf(db), {}));
+      await bob.set('a', 1);
+      expect(await cause()).toBeUndefined();
     },
     {
       roles: { backup: { read: [[]], operate: true }, shop: { read: [[]], write: [[]] } },
