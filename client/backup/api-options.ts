@@ -81,7 +81,7 @@ export const checks = {
   schedule,
   continuous,
   open: { ...continuous, target: checkedOnUse, waitMs, drill: flagOf, pauseWork: flagOf },
-  restore: { ...store, at, run: count, access: flagOf, drill: flagOf, pauseWork: flagOf },
+  restore: { ...store, at, run: count, requireConfirmedTime: flagOf, access: flagOf, drill: flagOf, pauseWork: flagOf },
 } satisfies Record<string, Checks>;
 
 export function checkAll(what: string, options: object, known: Checks): void {

@@ -103,6 +103,8 @@ export interface BackupSchedule extends AsyncDisposable {
 export interface RestoreOptions extends BackupStoreOptions {
   /** Selects this moment of a continuous backup, or else the newest backup at or before it. */
   at?: number | Date | undefined;
+  /** Rejects with `backup-refused` if `at` is a time that the store's clock does not confirm. */
+  requireConfirmedTime?: boolean | undefined;
   /** Restores from this run and its ancestors, also if another database has taken the series over since. */
   run?: number | undefined;
   /** Marks the database as a rehearsal, which never becomes the owner of a series. */

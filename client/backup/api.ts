@@ -238,7 +238,7 @@ export function startUp(router: Router, options: OpenBackupOptions): Promise<voi
 
 export function restore(router: Router, location: unknown, options: RestoreOptions): Promise<RestoreResult> {
   checkAll('restore', options, checks.restore);
-  const { at, run, access, drill, pauseWork, onNote = ignore } = options;
+  const { at, run, requireConfirmedTime, access, drill, pauseWork, onNote = ignore } = options;
   let [hasBegun, hasWritten] = [false, false];
   const onProgress: RestoreOptions['onProgress'] = (work) => {
     hasWritten ||= work.what === 'restoring';
@@ -247,7 +247,17 @@ export function restore(router: Router, location: unknown, options: RestoreOptio
   const { result } = start(router, location, options, async (target) => {
     const onPicked = (): void => void (hasBegun = true);
     const { picked, restored } = await jobOf(router, target, options).connect(target.signal, (raw) =>
-      restoreFrom(raw, target, { at, run, access, drill, pauseWork, onProgress, onNote, onPicked }),
+      restoreFrom(raw, target, {
+        at,
+        run,
+        requireConfirmedTime,
+        access,
+        drill,
+        pauseWork,
+        onProgress,
+        onNote,
+        onPicked,
+      }),
     );
     if (picked.warning !== undefined && drill !== true) router.environment.warn?.(`db.restore: ${picked.warning}`);
     const { cluster, instant, time } = picked.manifest;

@@ -1,11 +1,11 @@
 /** The import and backup commands must not silently do something other than what the user intended. */
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { RawCluster } from '../../client/backup/cluster.ts';
 import { takeBackup } from '../../client/backup/take.ts';
 import { DiskFolder } from '../../client/backup/disk-folder.ts';
-import { connect, type Database } from '../../client/index.ts';
+import { connect, listBackups, type Database } from '../../client/index.ts';
 import { routerOf } from '../../client/router-of.ts';
 import { useClusters, type TestCluster } from './harness.ts';
 
@@ -63,4 +63,26 @@ it('an interrupted backup of a past state resumes at its original timestamp, bef
     ending(0, `resume with --at ${version}`),
   );
   expect(await db.get('orders')).toBe('precious');
+});
+
+it('every restore can refuse an unconfirmed time, and names the version to use instead', async () => {
+  const { cluster, db, at } = await start();
+  await db.set('stock', 10);
+  await db.set('price', 4);
+  await db.backup(at('single'));
+  await (await db.backup(at('stream'), { continuous: true })).stop();
+  await db.delete('stock');
+  const { time } = (await listBackups(at('stream')))[0];
+  const strictly = (moment, ...words) => cluster.dtp(...words, '--at', moment, '--require-confirmed-time');
+  const keys = ['restore-keys', '--prefix', 'stock'];
+  for (const words of [keys, ['restore-access', 'single'], ['restore-cluster', 'stream', '--data', 'copy']])
+    expect(await strictly(time, ...words)).toMatchObject(ending(5, 'no second clock'));
+  await expect(db.restore(at('stream'), { at: new Date(time), requireConfirmedTime: true })).rejects.toMatchObject({
+    code: 'backup-refused',
+    message: expect.stringContaining('the option requireConfirmedTime'),
+  });
+  const { stderr } = await strictly(time, ...keys, 'stream');
+  expect([await db.get('stock'), existsSync(at('copy'))]).toEqual([undefined, false]);
+  await strictly(/--at (\d+)/.exec(stderr)[1], ...keys, 'stream');
+  expect(await db.get('stock')).toBe(10);
 });

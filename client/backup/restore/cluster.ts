@@ -16,7 +16,7 @@ import { isPauseRequested, pauseRestored, requestPause, withdrawPauseRequest } f
 import { placeOf, planIfClosing, readPlan, writePlan } from './plan.ts';
 import { checkLevelFor, restoreSpaceRecords } from './spaces.ts';
 import type { At } from '../stream/locate.ts';
-import { pickMoment, type Picked } from '../stream/pick.ts';
+import { pickMoment, type Picked, type PickOptions } from '../stream/pick.ts';
 import { drillPrefix, readRecords, recordRestore } from '../stream/records.ts';
 import type { Loaded } from '../stream/runs.ts';
 import type { Target } from '../target.ts';
@@ -39,7 +39,8 @@ export interface RestoreOptions extends Omit<TransactionsOptions, 'hasLedger' | 
 export function restoreFrom(
   cluster: RawCluster,
   target: Target,
-  options: RestoreOptions & { at?: At | undefined; run?: number | undefined; onPicked?: () => void },
+  options: RestoreOptions &
+    Pick<PickOptions, 'run' | 'requireConfirmedTime'> & { at?: At | undefined; onPicked?: () => void },
 ): Promise<{ picked: Picked; restored: Restored }> {
   const unlessAbsent = async (error: unknown): Promise<never> => {
     await afterFailure(cluster, error, options);

@@ -85,11 +85,35 @@ export class Readings {
       const setBackMs = Math.min(clock.offsetMs, clock.machineOffsetMs) - (uptime.wallMs - uptime.ms);
       if (setBackMs > toleranceMs) return setBackMs;
     }
-    if (Number.isNaN(skewMs)) return 0;
+    return !Number.isNaN(skewMs) && (await this.#skewBefore(from)) <= toleranceMs ? skewMs : 0;
+  }
+
+  /**
+   * How fast the clock was, if the store had a later change than the point before the point's time; otherwise 0. Unless
+   * the two clocks agree earlier or at the reading `last`, the store's may be the wrong one. `history` begins with the
+   * point's branch.
+   */
+  async fastMsAt(point: Point, history: readonly Branch[], last: Reading): Promise<number> {
+    for (const [place, branch] of history.entries()) {
+      const after = place === 0 ? point.instant : branch.begin.instant;
+      for await (const segment of branch.files.after(after)) {
+        const storedMs = (await this.#uploadsIn(segment.chunk))?.get(nameOf(segment)) ?? Infinity;
+        if (storedMs >= timeOf(point) - toleranceMs) return 0;
+        const content = await branch.files.read(segment);
+        if (!(content instanceof BackupFault) && content.rows.every(({ version }) => version <= after)) continue;
+        const fastMs = segment.timeMs - storedMs;
+        const skews = [await this.#skewBefore(history[0] as Branch), await skewOf(last)];
+        return skews.some((ms) => Math.abs(ms) <= toleranceMs && fastMs - ms > toleranceMs) ? fastMs : 0;
+      }
+    }
+    return 0;
+  }
+
+  async #skewBefore(from: Branch): Promise<number> {
     const before = (from.start?.parent && (await this.#catalog.branch(from.start.parent.branch))) ?? from;
     // A run with a parent begins with an old reading, which says nothing about its own clock.
     const { value: first } = await this.of(before, before.begin.instant - (before.start?.parent ? 0 : 1)).next();
-    return first !== undefined && (await skewOf(first)) <= toleranceMs ? skewMs : 0;
+    return first === undefined ? NaN : skewOf(first);
   }
 
   /** Why the point may not be the state at its real time. Undefined if the store's times of the files around it confirm that. */

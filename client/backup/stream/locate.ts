@@ -149,6 +149,8 @@ async function afterClockSteps(
   if (answer !== null && from !== undefined && last !== undefined && msAfter(last, at) < 0) {
     const fastMs = await readings.fastMsAtEnd(last, from, uptime);
     if (msAfter(last, at) + fastMs > 0) throw endsTooLate(catalog, at, answer, fastMs);
+    const aheadMs = await readings.fastMsAt(answer.point, history.slice(history.indexOf(from)), last);
+    if (aheadMs > 0 && rivals.length === 0) throw wasFast(catalog, at, answer, aheadMs);
   }
   if (!isPassed) answer = await endOf((last as Reading).branch);
   if (rivals.length > 0) throw occursTwice(catalog, at, rivals[0] as Located, answer);
@@ -162,6 +164,16 @@ function endsTooLate({ series }: Catalog, at: Date, { cut }: Located, fastMs: nu
       `${series.path} cannot tell which moment ${at.toISOString()} is, because the clock of its last writer was ` +
       `${Math.round(fastMs / 1_000)} s fast. For that time by the writer's clock, pass ${option('at', cut.at)}. ` +
       'By the right clock, the series had already ended, so name no time to get its last state.',
+  );
+}
+
+function wasFast({ series }: Catalog, at: Date, { cut }: Located, fastMs: number): BackupFault {
+  return new BackupFault(
+    'refused',
+    (option) =>
+      `${series.path} cannot tell which moment ${at.toISOString()} is, because the clock of its writer was ` +
+      `${Math.round(fastMs / 1_000)} s fast then. For that time by the writer's clock, pass ${option('at', cut.at)}. ` +
+      `By the store's clock, it is near ${option('at', cut.at + Math.round(fastMs) * ticksPerMs)}.`,
   );
 }
 

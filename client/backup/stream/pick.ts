@@ -11,13 +11,15 @@ import { Readings } from './clock-steps.ts';
 import { locate, msAfter, msOf, type At, type Located } from './locate.ts';
 import { Moment } from './moment.ts';
 import { plansFor } from './plan.ts';
-import type { Cut } from './runs.ts';
+import { runPattern, type Cut } from './runs.ts';
 import { spansOf } from './spans.ts';
 import { hasMissingStandby } from './standbys.ts';
 import { diskHeartbeatMs } from './writer.ts';
 
 export interface PickOptions {
   readonly run?: number | string | undefined;
+  /** Refuses a time that the store's clock does not confirm. */
+  readonly requireConfirmedTime?: boolean | undefined;
   /** Reads what the caller needs, so that damage leads to another base. By default everything is verified. */
   readonly check?: (backup: Backup) => Promise<unknown>;
   /** With it, a moment after the last heartbeat of a live writer waits for the next one. */
@@ -29,6 +31,8 @@ export interface PickOptions {
 /** `cut` is its place in the series. `contents` is set if it has been verified, and `warning` if it may not be the wanted state. */
 export type Picked = Backup & { cut?: Cut; contents?: Contents; warning?: string | undefined };
 
+const confirmationAdvice =
+  'To refuse such a restore, pass --require-confirmed-time, or requireConfirmedTime in a program.';
 const pollMs = 1_000;
 /** A writer that prunes during each attempt must not keep a restore from reporting damage. */
 const attemptsMax = 8;
@@ -39,18 +43,30 @@ export function pickMoment(series: Folder, at?: At, options: PickOptions = {}): 
 }
 
 async function pickWithin(attempts: number, series: Folder, at: At | undefined, options: PickOptions): Promise<Picked> {
+  const needsConfirmation = at instanceof Date && options.requireConfirmedTime === true;
   let catalog = await Catalog.of(series);
-  if ((await catalog.isEmpty()) && options.run === undefined) return checked(await pickBackup(series, at), options);
+  if ((await catalog.isEmpty()) && options.run === undefined) {
+    const backup = await pickBackup(series, at);
+    if (needsConfirmation)
+      throw unconfirmedTime('A single backup has no second clock to confirm its time.', backup.manifest.instant);
+    return checked(backup, options);
+  }
   const uptime = options.target?.options.uptime?.();
   let located = await locate(catalog, at, options.run, uptime);
   if (located === null && at !== undefined && options.target !== undefined) {
     catalog = await afterHeartbeat(catalog, at, options.target, options);
     located = await locate(catalog, at, options.run, uptime);
   }
+  const doubt = located !== null && at instanceof Date ? await warningOfClock(catalog, located) : undefined;
+  if (needsConfirmation && located !== null && doubt !== undefined)
+    throw unconfirmedTime(
+      doubt,
+      located.cut.at,
+      runPattern.test(located.cut.branch) ? parseInt(located.cut.branch) : undefined,
+    );
   const built = located && (await build(catalog, located, options));
   if (built instanceof Backup) {
-    const found = located as Located;
-    const warnings = [await warningOfEnd(catalog, found), at instanceof Date && (await warningOfClock(catalog, found))];
+    const warnings = [await warningOfEnd(catalog, located as Located), doubt && `${doubt} ${confirmationAdvice}`];
     return Object.assign(built, { warning: warnings.filter(Boolean).join(' ') || undefined });
   }
   // The writer may have pruned the base meanwhile.
@@ -112,6 +128,15 @@ async function warningOfClock(catalog: Catalog, { cut, point }: Located): Promis
   return (
     `${point.time} is the time by the clock of the database that was backed up, and ${doubt}. ` +
     'If that clock was fast, this state is earlier by as much, and if it was slow, later.'
+  );
+}
+
+export function unconfirmedTime(doubt: string, version: number, run?: number): BackupFault {
+  return new BackupFault(
+    'refused',
+    (option) =>
+      `nothing was restored, because ${option('requireConfirmedTime')} is set. ${doubt} ` +
+      `To restore that state anyway, pass ${option('at', version)}${run === undefined ? '' : ` with ${option('run', run)}`}.`,
   );
 }
 

@@ -63,5 +63,8 @@ export function spanMs(flag: string, mostMs = Number.MAX_SAFE_INTEGER): (text: s
   };
 }
 
+export const confirmedTimeOption = (): Option =>
+  new Option('--require-confirmed-time', 'refuse a time in --at that the clock of S3 does not confirm');
+
 export const runOption = (): Option =>
   new Option('--run <number>', 'use this run of a continuous backup, also of a former owner').argParser(wholeNumber);

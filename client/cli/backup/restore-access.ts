@@ -10,13 +10,14 @@ import { routerOf } from '../../router-of.ts';
 import type { AccessRecord } from '../../wire/auth/access-record.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import type { Terminal } from '../output/terminal.ts';
-import { atOption } from './arguments.ts';
+import { atOption, confirmedTimeOption } from './arguments.ts';
 import { endpointOption, targetAt } from './location.ts';
 
 interface Options extends ConnectionOptions, Pick<AccessSelection, 'overwrite' | 'deleteNew'> {
   readonly onlyUser?: string[];
   readonly onlyRole?: string[];
   readonly at?: number | Date;
+  readonly requireConfirmedTime?: boolean;
   readonly dryRun?: boolean;
   readonly otherCluster?: boolean;
 }
@@ -45,6 +46,7 @@ export function registerRestoreAccess(program: Command, terminal: Terminal): voi
       .description('Restore users and roles from a backup into the running cluster.')
       .argument('<directory>', 'a backup, or a series (its newest state is used)')
       .addOption(atOption('restore this moment of a continuous backup, or else the newest backup up to it'))
+      .addOption(confirmedTimeOption())
       .option('--only-user <name>', 'restore this user and its missing roles; repeatable', collect)
       .option('--only-role <name>', 'restore this role; repeatable', collect)
       .option('--dry-run', 'show the changes without applying them')
@@ -76,7 +78,12 @@ async function restoreAccess(
   onNote: (note: string) => void,
 ): Promise<{ time: string; differences: AccessDifference[] }> {
   const target = await targetAt(directory, options);
-  const backup = await pickMoment(target.folder(), options.at, { target, check: (each) => each.access() });
+  const { at, requireConfirmedTime } = options;
+  const backup = await pickMoment(target.folder(), at, {
+    requireConfirmedTime,
+    target,
+    check: (each) => each.access(),
+  });
   if (backup.warning !== undefined) onNote(backup.warning);
   const { folder, manifest } = backup;
   const bytes = await backup.access();

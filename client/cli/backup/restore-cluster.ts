@@ -8,12 +8,13 @@ import { pickMoment } from '../../backup/stream/pick.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { withProgress } from '../output/progress.ts';
 import type { Terminal } from '../output/terminal.ts';
-import { atOption, runOption } from './arguments.ts';
+import { atOption, confirmedTimeOption, runOption } from './arguments.ts';
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
 import { endpointOption, targetAt } from './location.ts';
 
 interface Options extends ConnectionOptions {
   readonly at?: number | Date;
+  readonly requireConfirmedTime?: boolean;
   readonly run?: number;
   readonly access?: boolean;
   readonly drill?: boolean;
@@ -41,6 +42,7 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       .description('Restore a backup into a new, empty cluster.')
       .argument('<directory>', 'a backup, or a series (its newest state is used)')
       .addOption(atOption('restore this moment of a continuous backup, or else the newest backup up to it'))
+      .addOption(confirmedTimeOption())
       .addOption(runOption())
       .option('--drill', 'mark the database as a rehearsal, which never becomes the owner of a series')
       .option('--pause-work', 'pause all queues, schedules, sagas and workflows before any worker sees them')
@@ -48,7 +50,7 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       .addOption(endpointOption())
       .addHelpText('after', help),
   ).action(async (directory: string, options: Options) => {
-    const { at, run, drill, pauseWork, access = false, json = false } = options;
+    const { at, run, requireConfirmedTime, drill, pauseWork, access = false, json = false } = options;
     const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
     const target = await targetAt(directory, options);
     const existing = { ...options, createsData: false, timeout: Math.min(options.timeout, closingMs) };
@@ -60,7 +62,7 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       const picked = await withProgress(terminal, options, async (onProgress) => {
         if ((await contentOf(source.folder())).length > 0)
           await ifExists((cluster) => closeForRestore(cluster, options));
-        return pickMoment(source.folder(), at, { run, target, onProgress, onNote });
+        return pickMoment(source.folder(), at, { run, requireConfirmedTime, target, onProgress, onNote });
       }).catch(async (error: unknown) => {
         await ifExists((cluster) => afterFailure(cluster, error, options));
         throw error;

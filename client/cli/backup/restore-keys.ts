@@ -5,7 +5,7 @@ import type { RawSnapshot, RawCluster } from '../../backup/cluster.ts';
 import { reconcile, type Comparison, type Tally } from '../../backup/restore/reconcile.ts';
 import { pauseNote } from '../../backup/restore/pause.ts';
 import { join, keyOf, type Bounds, type Pair, type Row, type Rows } from '../../backup/rows.ts';
-import { pickMoment } from '../../backup/stream/pick.ts';
+import { pickMoment, unconfirmedTime } from '../../backup/stream/pick.ts';
 import { DtpError, type Database } from '../../index.ts';
 import { decodeKey, type EncodedKey } from '../../keys/keys.ts';
 import { wallMsOf } from '../../wire/instants.ts';
@@ -27,7 +27,7 @@ import { withRangeOptions, type RangeOptions } from '../data/ranges.ts';
 import { checkTenantOptions, formatTenant, requireDefinitions } from '../data/tenants.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { formatTypedJson } from '../data/typed-json.ts';
-import { atOption, runOption, boundsOf, boundsOfTenant, rowsOfAll } from './arguments.ts';
+import { atOption, confirmedTimeOption, runOption, boundsOf, boundsOfTenant, rowsOfAll } from './arguments.ts';
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
 import { endpointOption, targetAt } from './location.ts';
 import { pauseWork, workIn } from './pause-keys.ts';
@@ -36,6 +36,7 @@ import { tableBoundsOf } from './table-bounds.ts';
 
 interface Options extends ConnectionOptions, DefinitionsOptions, RangeOptions {
   readonly at?: number | Date;
+  readonly requireConfirmedTime?: boolean;
   readonly dryRun?: boolean;
   readonly overwrite?: boolean;
   readonly deleteNew?: boolean;
@@ -84,6 +85,7 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
       )
       .argument('[directory]', 'a backup, or a series (its newest state is used)')
       .addOption(atOption('restore the state at this time, or the newest backup up to it'))
+      .addOption(confirmedTimeOption())
       .addOption(runOption())
       .option('--dry-run', 'list the keys that would change, without changing them')
       .option('--overwrite', 'also restore keys whose value has changed')
@@ -158,7 +160,8 @@ async function pickRange(
       for await (const { length } of rowsOfAll(bounds, (each) => backup.rows(each, show)))
         show({ what: 'checking the backup', done: (done += length), total: null, unit: 'keys' });
     };
-    return pickMoment(target.folder(), options.at, { run: options.run, target, check, onNote });
+    const { at, run, requireConfirmedTime } = options;
+    return pickMoment(target.folder(), at, { run, requireConfirmedTime, target, check, onNote });
   });
   if (picked.warning !== undefined) onNote(picked.warning);
   return picked;
@@ -166,7 +169,11 @@ async function pickRange(
 
 function fromHistory(job: Job): Promise<Tally> {
   return job.cluster
-    .during({ at: job.options.at, within: boundsOfTenant(job.options) }, (past) => restoreRows(past, past.at, job))
+    .during({ at: job.options.at, within: boundsOfTenant(job.options) }, (past) => {
+      if (job.options.requireConfirmedTime === true && job.options.at instanceof Date)
+        throw unconfirmedTime('The cluster’s history has no second clock to confirm a time.', past.at);
+      return restoreRows(past, past.at, job);
+    })
     .catch((error: unknown) => {
       if (!(error instanceof DtpError) || error.code !== 'history-gone') throw error;
       throw new DtpError(error.code, error.message, {

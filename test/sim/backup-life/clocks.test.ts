@@ -49,6 +49,15 @@ async function story() {
       );
       const restored = picked && (await settle(entriesIn(picked.rows())))[0].value;
       const wrong = picked?.warning?.includes('by the clock') ? 'warned' : restored;
+      if (picked !== null) {
+        const strict = pickMoment(series, new Date(+at + aheadMs), { target: here, requireConfirmedTime: true });
+        const ending = await settle(strict).then(
+          () => 'restored',
+          ({ kind }) => kind,
+        );
+        expect(ending).toBe(picked.warning?.includes('requireConfirmedTime') ? 'refused' : 'restored');
+        if (ending === 'restored') expect(restored).toBe(value);
+      }
       warnings.push(picked?.warning);
       found.push(restored === value ? 'right' : (wrong ?? 'refused'));
     }
@@ -196,6 +205,24 @@ it.each([
     'right right right',
   ],
   ['after a start without a backup', `${fastWithoutBackup} boot open write stop`, 'refused', 'refused'],
+  [
+    'long after the moment',
+    'jump:20000 write open wait:25000 write mark wait:25000 write jump:-20000 write stop',
+    'refused',
+    'warned',
+  ],
+  [
+    'long after an idle moment',
+    'jump:20000 write open wait:25000 mark wait:25000 write jump:-20000 write stop',
+    'right',
+    'right',
+  ],
+  [
+    'never, but has become fast',
+    'write open jump:20000 write wait:25000 write mark wait:25000 write stop',
+    'refused',
+    'warned',
+  ],
   ['without any trace', `${fastWithoutBackup} reboot boot open write stop`, 'warned', 'warned'],
   ['never, but forward', 'jump:-20000 write open write mark write jump:20000 write stop', 'warned', 'warned'],
   ['after the last run', `${fastRun} wait:5000 mark wait:70000 restoreHere`, 'right refused', 'right refused'],
