@@ -141,6 +141,7 @@ async function resultOf(orm, place, program) {
 }
 
 const onBoth = [
+  'b.begin a.begin b.get.30 a.upsert.10 b.upsert.21 a.get.10 a.commit b.commit',
   'b.begin b.upsert.21 pool.remove.30 pool.get.30 b.commit',
   'pool.remove.30 b.begin b.open.21 b.remove.20 pool.get.30 b.rollback',
   'a.begin b.begin b.ensure.20 b.remove.20 a.remove.10 b.get.20 b.commit a.commit',

@@ -373,10 +373,12 @@ export class Savepoints<Result> {
           ? this.#host.sendAs?.(outermost?.scope, statement, () => statement.send(text))
           : undefined) ?? statement.send(text);
       const overtakes = others.some(({ hidden }) => hidden !== undefined) && isRowWrite(traits());
+      // Without a snapshot, a write passes a transaction that has only read, and its rows must not count as that one's.
+      const writesBeside = overtakes || (others.length > 0 && !hasSnapshot(this.#level) && isRowWrite(traits()));
       const keepsUncommitted = others.some(({ later }) => later?.size) && /\bdo\s+update\b/.test(traits().words);
       const within = keepsUncommitted || this.#orms.innermost !== undefined ? undefined : own;
       const send = (): Promise<Result> =>
-        (overtakes ? this.#host.rows.sendOvertaking?.(sendText, within) : undefined) ?? sendText();
+        (writesBeside ? this.#host.rows.sendOvertaking?.(sendText, within) : undefined) ?? sendText();
       // On a pool too, a transaction that releases a lock has not committed its own writes.
       const place = { isNested, mayRelease: outermost?.followsGuardedWrite === false };
       const result = await (statement.isOfOrm ? send() : this.#locks.around(statement, traits, place, send));

@@ -190,8 +190,10 @@ export class PostgresVersions {
       // Such an insert also meets the rows that a policy hides.
       await this.#applyPolicies(scans, reads, !(countsSkipped && /\bdo\s+nothing\b/.test(reads[0]?.words ?? '')));
       const ids = this.#overtaking
-        .filter(
-          ({ within }) => writes.areOvertaking ?? within?.every((each) => !each.isOpen || query.within?.includes(each)),
+        .filter(({ within }) =>
+          writes.areOvertaking
+            ? !within?.some((each) => query.within?.at(-1) === each)
+            : within?.every((each) => !each.isOpen || query.within?.includes(each)),
         )
         .map(({ id }) => id);
       const writer = `xmin::text ${writes.areOvertaking ? '= ANY' : '<> ALL'}('{${ids.join()}}')`;
