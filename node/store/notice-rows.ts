@@ -71,7 +71,7 @@ export class NoticeRows {
     return [...this.#latest.values()];
   }
 
-  /** An upper bound on the versions of the system keys in the table: a notice is written before its data row. */
+  /** An upper bound on the versions of the system keys in the table, except the view: a notice is written before its data row. */
   get newest(): Version {
     return this.read().reduce((newest, { version }) => Math.max(newest, version), 0);
   }

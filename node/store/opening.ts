@@ -2,7 +2,7 @@
  * Opens a store from its disk: reads the table and rebuilds the in-memory state. It writes nothing; `putsOfOpening`
  * returns what must be durable before the store may serve.
  */
-import { levelOfChanges } from '../../client/wire/placement/full-view.ts';
+import { levelOfChanges, viewKey } from '../../client/wire/placement/full-view.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import type { Replicas } from '../../client/wire/placement/view.ts';
 import type { Put, Runtime } from '../runtime/runtime.ts';
@@ -12,6 +12,7 @@ import { Damage } from './damage.ts';
 import { atLevel, DirectoryFormat, firstFormat } from './identity/directory-format.ts';
 import type { DiskHealth } from './disk-health.ts';
 import { PlainJournal } from './encryption/plain-journal.ts';
+import { slotOf } from './hash.ts';
 import { Mvcc } from './history/mvcc.ts';
 import type { InventoriedTable } from './inventory.ts';
 import { asNumber, type Survey } from './journal/survey.ts';
@@ -119,6 +120,9 @@ export function openParts(
   past.newest = Math.max(past.newest, marks.newest);
   const notices = new NoticeRows(table, tableWriter, format);
   versions.newest.boundAll(Math.max(past.newestInTable, notices.newest));
+  // Neither bound covers the row of the view, and a damaged data row must not keep the store from opening.
+  const [viewPartition, viewLeaf] = [partitionOf(viewKey), versions.digests.leafOf(slotOf(viewKey))];
+  if (!versions.digests.isLeafEmpty(viewPartition, viewLeaf)) versions.newest.raise(viewPartition, viewLeaf, Infinity);
   const placement = new StoredPlacement({
     proposal,
     partitions: label.partitions,

@@ -31,4 +31,5 @@ export const regressions: readonly Regression[] = [
   { seed: 942942, heals: true, story: 'The rebalance coordinator did not hear a source that was being evacuated.' },
   { seed: 942700, story: 'Expired keys were always deleted together with keys of a replica with a slow clock, which refused.' },
   { seed: 910383, heals: true, story: 'With a short replaceAfterMs, each timely heartbeat postponed the evacuation of a pausing node.' },
+  { seed: 351980200, story: 'After a restart, the bound on the versions of a leaf left out the row of the view.' },
 ];

@@ -135,7 +135,7 @@ function takeOutOverlay(
     part.tableA += entry.baseA - entry.itemA;
     part.tableB += entry.baseB - entry.itemB;
     part.excluded = minus(part.excluded as Excluded, excludedBy(entry));
-    // A crash can bring back the row that this entry removes.
-    if (entry.version === 0) part.newest = newest;
+    // A crash can bring back the row that this entry has removed.
+    if (entry.hasRemoved) part.newest = newest;
   }
 }

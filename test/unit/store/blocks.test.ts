@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { BlockReader, BlockWriter } from '../../../client/formats/blocks/block.ts';
+import { viewKey } from '../../../client/wire/placement/full-view.ts';
 import { ExpiryKind, withExpiry } from '../../../client/wire/values/expiry.ts';
 import { Leftovers } from '../../../node/moves/leftovers.ts';
 import { SortedRuns } from '../../../node/store/blocks/sorted-runs.ts';
@@ -112,6 +113,16 @@ it('the versions in each leaf are bounded, also after a restart', () => {
   expect([boundOf('k0'), boundOf('k1')]).toEqual([49, 49]);
   owner.commit('k0', 60, 'new');
   expect([boundOf('k0'), boundOf('k1')]).toEqual([60, 49]);
+});
+
+it('the bound after a restart covers a view that is newer than all other rows', () => {
+  const first = open();
+  first.owner.commit('k0', 10, 'old');
+  first.owner.commit(viewKey, 20, 'view');
+  const { store } = open(closeStore(first));
+  expect(store.versions.newest.inLeaf(partitionOf(viewKey), store.tree.leafOf(slotOf(viewKey)))).toBeGreaterThanOrEqual(
+    20,
+  );
 });
 
 describe('the recent rows of a leaf', () => {

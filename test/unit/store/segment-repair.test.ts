@@ -81,6 +81,15 @@ function scrub(store: Store): void {
   }
 }
 
+it('bounds a segment by the rows in the table, which were discarded and have come back with older versions', () => {
+  const { store } = filled();
+  const { segments } = store.versions;
+  for (const key of store.versions.discard(partition, null, 100)) store.install(partition, key, 3, toValue('older'));
+  segments.reset(partition, leaf);
+  while (segments.hasWork) segments.step();
+  expect(segments.of(partition, leaf).at(0).newest).toBeGreaterThanOrEqual(5);
+});
+
 describe('damage in a divided leaf', () => {
   const fence = Array.from({ length: size }, (_, i) => i).find(
     (i) => i > 500 && open().store.versions.segments.isFence(keyOf(i)),
