@@ -66,6 +66,11 @@ export class LoadReport {
     return this.#options.busyShare() > saturated.busyShare || this.#bottleneck.ms > saturated.ms;
   }
 
+  get isLinkSaturated(): boolean {
+    const { resource, ms } = this.#bottleneck;
+    return resource === 'link' && ms > saturated.ms;
+  }
+
   tick(): void {
     const { admission, nowMs, tickIntervalMs, flushes } = this.#options;
     const period = this.#period;

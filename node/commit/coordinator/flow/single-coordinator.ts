@@ -3,16 +3,14 @@
  *
  * By default each replica group has its own coordinator, which spreads the work evenly. Under moderate load that is
  * expensive, because each coordinator pays for frames and flushes for only a few callers. The first member then invites
- * all clients, and its message rounds (rounds.ts) carry everything. It sends clients back when its processor is
- * saturated, when commits take much longer than before the invitation (as on narrow links), or when there are enough
- * of them to fill every node's rounds. Cross-group transactions stay longest: on one coordinator they queue for their
- * keys, whereas on several they abort one another.
+ * all clients, and its message rounds (rounds.ts) carry everything. It sends clients back when its processor or a link is
+ * saturated, or when there are enough commits to fill every node's rounds. Cross-group transactions stay longest: on one
+ * coordinator they queue for their keys, whereas on several they abort one another.
  *
  * The invitation is only a hint: any node may coordinate any transaction.
  */
 import { knobs } from '../../../../client/wire/knobs.ts';
 import { Gathered, Tag } from '../../../../client/wire/messages/messages.ts';
-import { isMuchSlower } from '../../../../client/wire/transport/delay-estimate.ts';
 import type { Session } from '../../../../client/wire/transport/session.ts';
 import type { Topology } from '../../../membership/topology.ts';
 
@@ -33,8 +31,7 @@ export interface SingleCoordinatorOptions {
   readonly nowMs: () => number;
   /** The fraction of the time since the last call in which this node's event loop kept a processor busy. */
   readonly busyShare: () => number;
-  /** The mean duration of this node's latest commits. */
-  readonly commitMs: () => number;
+  readonly loadReport: { readonly isLinkSaturated: boolean };
   /** The period over which load is measured; 0 disables the mode on this node. */
   readonly windowMs: number;
   /** Fewer concurrent commits gain nothing from sharing rounds. */
@@ -46,8 +43,6 @@ export class SingleCoordinatorMode {
   #mode: Gathered = Gathered.nothing;
   #sum: CommitLoad = { within: 0, across: 0 };
   #samples = 0;
-  #slowSamples = 0;
-  #commitMsBefore = 0;
   #sinceMs: number;
   #busyWindows = 0;
   #restsUntilMs = 0;
@@ -67,14 +62,12 @@ export class SingleCoordinatorMode {
   }
 
   tick(): void {
-    const { commits, commitMs, nowMs, windowMs } = this.#options;
+    const { commits, nowMs, windowMs } = this.#options;
     if (windowMs === 0 || !this.#isEligible) return this.#invite(Gathered.nothing);
     const { within, across } = commits.load;
     this.#sum.within += within;
     this.#sum.across += across;
     this.#samples++;
-    if (this.#mode === Gathered.nothing) this.#commitMsBefore = commitMs();
-    else if (isMuchSlower(commitMs(), this.#commitMsBefore)) this.#slowSamples++;
     if (nowMs() - this.#sinceMs >= windowMs) this.#invite(this.#choose());
   }
 
@@ -93,7 +86,7 @@ export class SingleCoordinatorMode {
   }
 
   #choose(): Gathered {
-    const { topology, busyShare, nowMs, crowdMin } = this.#options;
+    const { topology, busyShare, loadReport, nowMs, crowdMin } = this.#options;
     const { members } = topology.view;
     const { margin, busyShareMax, busyWindowsMax, restMs, lingerMs, withinMax, acrossMax } = knobs.singleCoordinator;
     const hasAcross = this.#mode !== Gathered.nothing;
@@ -104,8 +97,8 @@ export class SingleCoordinatorMode {
     const slack = hasAcross ? 1 : margin;
     this.#busyWindows = busyShare() > slack * busyShareMax ? this.#busyWindows + 1 : 0;
     const isBusy = this.#busyWindows >= (hasAcross ? busyWindowsMax : 1);
-    const isSlower = 2 * this.#slowSamples > this.#samples;
-    if ((isBusy || isSlower) && hasAcross) this.#restsUntilMs = nowMs() + restMs;
+    // The mode saves only processor time, and puts all traffic on the links of one node.
+    if ((isBusy && hasAcross) || loadReport.isLinkSaturated) this.#restsUntilMs = nowMs() + restMs;
     if (isBusy || nowMs() < this.#restsUntilMs) return Gathered.nothing;
     if (within + across >= crowdMin) this.#loadedUntilMs = nowMs() + lingerMs;
     if (nowMs() >= this.#loadedUntilMs || across > slack * acrossMax * members.length) return Gathered.nothing;
@@ -115,7 +108,7 @@ export class SingleCoordinatorMode {
   /** Sets the mode for the next window. */
   #invite(mode: Gathered): void {
     this.#sum = { within: 0, across: 0 };
-    this.#samples = this.#slowSamples = 0;
+    this.#samples = 0;
     this.#sinceMs = this.#options.nowMs();
     if (mode === this.#mode) return;
     this.#mode = mode;

@@ -4,7 +4,14 @@ import { SingleCoordinatorMode } from '../../../../node/commit/coordinator/flow/
 
 function stage({ self = 'n1', nodes = 7, windowMs = 500 } = {}) {
   const members = Array.from({ length: nodes }, (_, i) => ({ id: `n${i + 1}`, url: '', weight: 1, zone: null }));
-  const world = { nowMs: 0, busyShare: 0, commitMs: 40, away: '', load: { within: 0, across: 0 }, takesWrites: true };
+  const world = {
+    nowMs: 0,
+    busyShare: 0,
+    isLinkSaturated: false,
+    away: '',
+    load: { within: 0, across: 0 },
+    takesWrites: true,
+  };
   const announcements: Message[] = [];
   const sessions = [
     { version: 2, send: (message: Message) => announcements.push(message) },
@@ -18,7 +25,7 @@ function stage({ self = 'n1', nodes = 7, windowMs = 500 } = {}) {
     isStaying: (id) => id !== world.away,
     nowMs: () => world.nowMs,
     busyShare: () => world.busyShare,
-    commitMs: () => world.commitMs,
+    loadReport: world,
     crowdMin: 8,
     affinity: { reset() {} },
   });
@@ -86,14 +93,13 @@ describe('single-coordinator mode', () => {
     expect(new Set(statuses)).toEqual(new Set(['everything']));
   });
 
-  it('rests if it makes commits much slower, but not after a brief delay', () => {
+  it('neither starts nor continues on a saturated link, and rests afterwards', () => {
     const { under, world } = stage();
-    const at = (commitMs: number, forMs: number): boolean => {
-      world.commitMs = commitMs;
+    const at = (isLinkSaturated: boolean, forMs: number): boolean => {
+      world.isLinkSaturated = isLinkSaturated;
       return under(32, 0, forMs) === 'everything';
     };
-    expect([at(40, 2_000), at(150, 200), at(50, 800)]).toEqual([true, true, true]);
-    expect([at(150, 600), at(40, 9_000), at(40, 2_000)]).toEqual([false, false, true]);
+    expect([at(true, 2_000), at(false, 9_000), at(false, 2_000), at(true, 500)]).toEqual([false, false, true, false]);
   });
 
   it('runs on the first node, while it reaches all others and its disk accepts writes', () => {
