@@ -14,11 +14,12 @@ export class MeasuredDistances implements Distances, Measured {
   delays: DelayReport = noDelays;
   /** How late a busy process may read the answer to a heartbeat that it sent on time. */
   busyLagMs = 0;
-  #sickness: UnhealthyMember | undefined;
+  sickness: UnhealthyMember | undefined;
   busyShare = 0;
   stalledShare = 0;
-  #isAside = false;
-  measurements = 0;
+  isAside = false;
+  /** The heartbeats of the other members renew each ranking. */
+  readonly measurements = 0;
   readonly #self: string;
   readonly #records: PeerRecords;
   readonly #others = new Routes((node) => this.#records.of(node).session);
@@ -54,11 +55,11 @@ export class MeasuredDistances implements Distances, Measured {
 
   /** For routing, a node that steps aside counts as unhealthy. */
   get isUnhealthy(): boolean {
-    return this.#sickness !== undefined || this.#isAside;
+    return this.sickness !== undefined || this.isAside;
   }
 
   get strain(): Strain {
-    const { share = 1, fault = null } = this.#sickness ?? {};
+    const { share = 1, fault = null } = this.sickness ?? {};
     const uselessShare = isOutage(fault) ? 1 : Math.max(this.stalledShare, 1 - share);
     return { busyPercent: Math.round(100 * this.busyShare), uselessPercent: Math.round(100 * uselessShare) };
   }
@@ -72,23 +73,12 @@ export class MeasuredDistances implements Distances, Measured {
     return this.#records.of(node).verdict.state !== 'prompt';
   }
 
-  reportHealth(sickness: UnhealthyMember | undefined): void {
-    if (this.#sickness !== sickness) this.measurements++;
-    this.#sickness = sickness;
-  }
-
-  reportAside(isAside: boolean): void {
-    if (this.#isAside !== isAside) this.measurements++;
-    this.#isAside = isAside;
-  }
-
   #report(node: string, measured: Delay): void {
     const reported = this.delays.get(node) ?? unreported;
     // Calls must not leave because of a delay that they cause.
     const lowMs = Math.max(0, Math.min(reported[0], measured[0]), measured[0] - this.busyLagMs);
     if (!Number.isFinite(measured[1]) || !(differs(lowMs, reported[0]) || differs(measured[1], reported[1]))) return;
     this.delays = new Map(this.delays).set(node, [lowMs, measured[1]]);
-    this.measurements++;
   }
 
   keepOnly(nodes: readonly string[]): void {

@@ -299,7 +299,7 @@ export class MemberHealth {
       if (median !== undefined) this.#unhealthy.set(id, median);
     }
     peers.contacts.watched = suspects;
-    peers.distances.reportHealth(this.#unhealthy.get(topology.self));
+    peers.distances.sickness = this.#unhealthy.get(topology.self);
   }
 }
 

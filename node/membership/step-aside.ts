@@ -65,7 +65,7 @@ export class StepAside {
   tick(): void {
     const { topology, peers, pauses, log } = this.#options;
     // With fewer replicas, every commit needs this node anyway.
-    if (topology.view.replicationFactor < 3) return peers.distances.reportAside(false);
+    if (topology.view.replicationFactor < 3) return void (peers.distances.isAside = false);
     const nowMs = this.#options.nowMs();
     this.#window.lateMs += pauses.lateMs;
     this.#window.longestMs = Math.max(this.#window.longestMs, pauses.lateMs);
@@ -79,7 +79,7 @@ export class StepAside {
       this.#aside = null;
       log.info({}, 'this node takes calls again');
     }
-    peers.distances.reportAside(this.#aside !== null);
+    peers.distances.isAside = this.#aside !== null;
   }
 
   onTestLink(from: string, [, to, bytes, msMax]: MessageOf<typeof Tag.testLink>): void {

@@ -12,12 +12,7 @@ function inOverload() {
   const admission = { refusal: null as string | null };
   const health = new MemberHealth({
     topology: { self: 'n1', active: ids, serving: ids, out: [] },
-    peers: {
-      records: new PeerRecords(),
-      sessions: new Map(),
-      contacts: { watched: new Set() },
-      distances: { reportHealth() {} },
-    },
+    peers: { records: new PeerRecords(), sessions: new Map(), contacts: { watched: new Set() }, distances: {} },
     store: { diskHealth: { writes }, admission, cold: { pages: { loader: { readMs: 0 } } }, probeDisk() {} },
     levels: { current: 5 },
     pauses: { totalMs: 0 },
