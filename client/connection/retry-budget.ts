@@ -5,21 +5,15 @@
  */
 import { knobs } from '../wire/knobs.ts';
 import type { Environment, Timer } from '../wire/environment.ts';
-import { Fifo } from '../wire/transport/deadline-queue.ts';
 import type { CallTimers } from './call-timers.ts';
 import { backoffMs } from './retry.ts';
 
 const refillIntervalMs = 10;
 
-interface Retry {
-  isWaiting: boolean;
-  readonly action: () => void;
-}
-
 export class RetryBudget {
   readonly #environment: Environment;
   readonly #timers: Pick<CallTimers, 'later'>;
-  readonly #due = new Fifo<Retry>();
+  readonly #due = new Map<Timer, () => void>();
   #tokens = knobs.retries.tokensMax;
   #filledAtMs: number;
   #isRefillDue = false;
@@ -38,15 +32,14 @@ export class RetryBudget {
   /** Runs the action after a backoff, as soon as the budget allows. */
   later(failuresInRow: number, action: () => void, delayMs = backoffMs(this.#environment, failuresInRow)): Timer {
     if (failuresInRow <= knobs.retries.free) return this.#timers.later(delayMs, action);
-    const retry = { isWaiting: true, action };
     const timer = this.#timers.later(delayMs, () => {
-      this.#due.push(retry);
-      this.#serve();
+      this.#due.set(timer, action);
+      if (!this.#isRefillDue) this.#serve();
     });
     return {
       cancel: () => {
         timer.cancel();
-        retry.isWaiting = false;
+        this.#due.delete(timer);
       },
     };
   }
@@ -58,12 +51,13 @@ export class RetryBudget {
       this.#tokens + knobs.retries.tokensPerMs * (nowMs - this.#filledAtMs),
     );
     this.#filledAtMs = nowMs;
-    for (let retry = this.#due.first; retry !== undefined && this.#tokens >= 1; retry = this.#due.first) {
+    for (const [timer, action] of this.#due) {
+      if (this.#tokens < 1) break;
       this.#tokens--;
-      retry.isWaiting = false;
-      retry.action();
+      this.#due.delete(timer);
+      action();
     }
-    if (this.#due.first === undefined || this.#isRefillDue) return;
+    if (this.#due.size === 0) return;
     this.#isRefillDue = true;
     this.#timers.later(refillIntervalMs, () => {
       this.#isRefillDue = false;
