@@ -33,6 +33,7 @@ import { limits } from '../../../client/wire/limits.ts';
 import { ABORT, batchMemberKeysMax as keysMax, type Body, type Key, type Value, type Version } from '../../../client/wire/messages/transaction.ts';
 import { hasExpiry } from '../../../client/wire/values/expiry.ts';
 import type { Outbox } from '../../membership/outbox.ts';
+import { majorityMs } from '../../membership/peer-records.ts';
 import type { Group, Topology } from '../../membership/topology.ts';
 import { encodeParsed, isOrdered, pairsOf, parseBody, type ParsedBody } from '../body.ts';
 import { outcomeOfMember } from '../replica/record.ts';
@@ -232,12 +233,8 @@ export class Batches {
 
   /** May what reads and writes no more than these keys follow others in a batch? */
   takes(keys: readonly Key[]): boolean {
-    return keys.length <= keysMax && this.#soleGroup(keys.map(this.#options.topology.partitionOf)) !== null;
-  }
-
-  #soleGroup(partitions: readonly number[]): Group | null {
-    const [group, another] = this.#options.topology.groupsOf(partitions);
-    return another === undefined ? (group ?? null) : null;
+    const { topology } = this.#options;
+    return keys.length <= keysMax && topology.groupsOf(keys.map(topology.partitionOf)).length === 1;
   }
 
   /**
@@ -280,14 +277,9 @@ export class Batches {
     if (stream.open.members.length === 0) return;
     const excess = stream.departed.size - underWayMax;
     // A batch that is on a long link keeps no replica busy, so one more may leave for each millisecond of distance.
-    if (excess < 0 || excess < Math.round(Math.max(...stream.groups.map((group) => this.#majorityDistanceMs(group))))) {
-      this.#depart(stream);
-    }
-  }
-
-  #majorityDistanceMs({ members, majority }: Group): number {
-    const distances = members.map((member) => this.#options.outbox?.distances?.msTo(member) ?? 0);
-    return distances.filter(Number.isFinite).sort((a, b) => a - b)[majority - 1] ?? 0;
+    const msTo = (member: string): number => this.#options.outbox?.distances?.msTo(member) ?? 0;
+    const distanceMs = excess < 0 ? 0 : Math.max(...stream.groups.map((group) => majorityMs(group, msTo)));
+    if (Number.isFinite(distanceMs) && excess < Math.round(distanceMs)) this.#depart(stream);
   }
 
   get #partsMax(): number {

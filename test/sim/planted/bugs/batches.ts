@@ -102,7 +102,7 @@ export const batchBugs: readonly PlantedBug[] = [
     wrong: 'What touches several groups follows others, too, and then travels alone: what it followed may come later, or never.',
     patches: [{
       module: batches,
-      find: '$keys.length <= $keysMax && this.$soleGroup($partitions) !== null', replace: '$keys.length <= $keysMax',
+      find: '$keys.length <= $keysMax && $topology.groupsOf($partitions).length === 1', replace: '$keys.length <= $keysMax',
     }],
   },
   {
