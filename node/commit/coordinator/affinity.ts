@@ -2,21 +2,19 @@
  * Has transactions that contend meet at one coordinator (client/wire/placement/key-affinity.ts tells how).
  *
  * A transaction of ours that finds a key in the hands of another coordinator's has met it. When that has happened a few times
- * within a moment, a partition is found that leads all the contended keys of both transactions; the other coordinator is told,
+ * within a moment, a partition is found that leads all the contended keys of our transaction; the other coordinator is told,
  * so that both know the same, and each tells those clients that come to it although they had better go elsewhere.
  */
 import { knobs } from '../../../client/wire/knobs.ts';
 import { KeyAffinity } from '../../../client/wire/placement/key-affinity.ts';
 import { Tag, type Lead, type Message } from '../../../client/wire/messages/messages.ts';
-import type { Key, TxnId } from '../../../client/wire/messages/transaction.ts';
+import type { Key } from '../../../client/wire/messages/transaction.ts';
 import type { Outbox } from '../../membership/outbox.ts';
 import type { Topology } from '../../membership/topology.ts';
-import type { Ledger } from '../replica/ledger.ts';
 
 export interface AffinityOptions {
   readonly topology: Topology;
   readonly outbox: Outbox;
-  readonly ledger: Pick<Ledger, 'find' | 'parse'>;
   readonly nowMs: () => number;
 }
 
@@ -42,17 +40,17 @@ export class CoordinatorAffinity {
   /** The holder, by its name, of a key that one of our own transactions needs; `keys`: all that ours touches. */
   met(key: Key, keys: readonly Key[], holder: string): void {
     const { topology, outbox, nowMs } = this.#options;
-    const id = parseTxnId(holder);
-    if (id.node === topology.self) return;
+    const other = holder.split(':').slice(0, -2).join(':');
+    if (other === topology.self) return;
     this.counters.met++;
     if (!this.#isUsual(key)) return;
     const now = nowMs();
-    const bundle = [...new Set([key, ...keys, ...this.#keysOf(id)])]
+    const bundle = [...new Set([key, ...keys])]
       .filter((each) => each === key || this.#leads.of(each, now) !== undefined)
       .slice(0, keysMax);
     const partition = Math.min(topology.partitionOf(key), this.#leads.least(bundle, now) ?? Number.POSITIVE_INFINITY);
     this.#leads.learn(bundle, partition, now);
-    outbox.send(id.node, [Tag.lead, bundle, partition]);
+    outbox.send(other, [Tag.lead, bundle, partition]);
   }
 
   /** This node coordinates for all from now on. */
@@ -94,19 +92,4 @@ export class CoordinatorAffinity {
     this.#meetings.set(key, meetings);
     return meetings >= knobs.sharing.meetingsMin || this.#leads.of(key, now) !== undefined;
   }
-
-  /** All that the transaction touches, if this replica has it. */
-  #keysOf(id: TxnId): readonly Key[] {
-    const { ledger } = this.#options;
-    const body = ledger.find(id)?.body ?? null;
-    if (body === null) return [];
-    const { readKeys, writeKeys } = ledger.parse(body);
-    return [...readKeys, ...writeKeys];
-  }
-}
-
-/** The opposite of `formatTxnId`. */
-function parseTxnId(name: string): TxnId {
-  const parts = name.split(':');
-  return { number: Number(parts.pop()), incarnation: Number(parts.pop()), node: parts.join(':') };
 }

@@ -3,9 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { Tag, Vote, type Lead, type Message, type Prepare } from '../../../../client/wire/messages/messages.ts';
 import type { Key } from '../../../../client/wire/messages/transaction.ts';
 import { Topology } from '../../../../node/membership/topology.ts';
-import { parseBody } from '../../../../node/commit/body.ts';
 import { CoordinatorAffinity } from '../../../../node/commit/coordinator/affinity.ts';
-import { bodyOf } from '../bodies.ts';
 import { Bench } from './commits-bench.ts';
 import { keysIn, partitionWhere, viewOf } from '../topologies.ts';
 
@@ -20,8 +18,6 @@ const keys = Array.from({ length: view.partitions }, (_, partition) => keysIn(to
 class Coordinators {
   nowMs = 0;
   readonly down = new Set<string>();
-  /** Keys of the transactions that replicas know, by name. */
-  readonly bodies = new Map<string, readonly Key[]>();
   readonly told: [to: string, message: Lead][] = [];
   readonly #parts: Map<string, CoordinatorAffinity>;
 
@@ -30,10 +26,6 @@ class Coordinators {
       topology,
       nowMs: () => this.nowMs,
       outbox: { isUp: (node) => !this.down.has(node), send: (to, message) => this.#send(to, message as Lead) },
-      ledger: {
-        find: ({ node, number }) => ({ body: bodyOf({}, Object.fromEntries((this.bodies.get(`${node}:${number}`) ?? []).map((key) => [key, 'x']))) }) as never,
-        parse: (body) => parseBody(body, topology.partitionOf),
-      },
     })]));
   }
 
@@ -47,9 +39,8 @@ class Coordinators {
     return true;
   }
 
-  /** A transaction on `ours` at the node finds the key in the hands of one of another's on `theirs`, often enough to count. */
-  meet(node: string, ours: readonly Key[], other: string, theirs: readonly Key[], key: Key, times = 3): void {
-    this.bodies.set(`${other}:1`, theirs);
+  /** A transaction on `ours` at the node finds the key in the hands of one of another's, often enough to count. */
+  meet(node: string, ours: readonly Key[], other: string, key: Key, times = 3): void {
     for (let i = 0; i < times; i++) this.of(node).met(key, ours, `${other}:17:1`);
   }
 
@@ -71,17 +62,17 @@ const third = view.members.map(({ id }) => id).find((id) => id !== firstNode && 
 describe('coordinators whose transactions contend', () => {
   it('take a few meetings at a key for an accident, and those of their own transactions for none', () => {
     const nodes = new Coordinators();
-    nodes.meet(secondNode, [second], firstNode, [second], second, 2);
-    nodes.meet(secondNode, [second], secondNode, [second], second, 10);
+    nodes.meet(secondNode, [second], firstNode, second, 2);
+    nodes.meet(secondNode, [second], secondNode, second, 10);
     nodes.nowMs += 1_000;
-    nodes.meet(secondNode, [second], firstNode, [second], second, 2);
+    nodes.meet(secondNode, [second], firstNode, second, 2);
     expect([nodes.told, nodes.of(secondNode).counters]).toEqual([[], { met: 4, led: 0 }]);
     expect(nodes.arrive(firstNode, [second])).toEqual({ goTo: null, told: [] });
   });
 
   it('both know then which partition leads the key, and send clients there that come to another node', () => {
     const nodes = new Coordinators();
-    nodes.meet(firstNode, [second, keys[5] as Key], secondNode, [second, keys[6] as Key], second);
+    nodes.meet(firstNode, [second, keys[5] as Key], secondNode, second);
     expect(nodes.told).toEqual([[secondNode, [Tag.lead, [second], apart]]]);
     expect(nodes.arrive(secondNode, [second])).toEqual({ goTo: null, told: [] });
     expect(nodes.arrive(firstNode, [keys[6] as Key, second])).toEqual({ goTo: secondNode, told: [[Tag.lead, [second], apart]] });
@@ -91,20 +82,20 @@ describe('coordinators whose transactions contend', () => {
 
   it('bring all keys together that share transactions, at the least of their partitions', () => {
     const nodes = new Coordinators();
-    nodes.meet(secondNode, [second, first], firstNode, [second], second);
+    nodes.meet(secondNode, [second, first], firstNode, second);
     expect(nodes.arrive(firstNode, [second, first]).goTo, 'one contended key alone').toBe(secondNode);
-    nodes.meet(firstNode, [first], secondNode, [second, first], first);
+    nodes.meet(firstNode, [second, first], secondNode, first);
     expect(nodes.told.at(-1)).toEqual([secondNode, [Tag.lead, [first, second], low]]);
     expect(nodes.arrive(secondNode, [second])).toEqual({ goTo: firstNode, told: [[Tag.lead, [second], low]] });
     // Whoever hears of it later, from whomever, comes to the same.
-    nodes.meet(third, [second], secondNode, [second], second);
-    nodes.meet(third, [second], firstNode, [second, first], first);
+    nodes.meet(third, [second], secondNode, second);
+    nodes.meet(third, [second, first], firstNode, first);
     expect([nodes.arrive(third, [second]).goTo, nodes.arrive(firstNode, [second, first]).goTo]).toEqual([firstNode, null]);
   });
 
   it('send nobody to a node that is away: the next replica leads', () => {
     const nodes = new Coordinators();
-    nodes.meet(firstNode, [second], secondNode, [second], second);
+    nodes.meet(firstNode, [second], secondNode, second);
     nodes.down.add(secondNode);
     const next = coordinatorsOf(apart)[1] as string;
     expect(nodes.arrive(next, [second])).toEqual({ goTo: null, told: [] });
