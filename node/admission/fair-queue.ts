@@ -74,13 +74,8 @@ export class FairQueue<T extends Share> {
   #schedule(flow: Flow<T>, cost: number): void {
     const { user } = flow.account;
     flow.turn = this.#virtualTime + cost * (user === null ? 1 : (this.#flowsByUser.get(user) as number));
-    let [low, high] = [0, this.#order.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((this.#order[middle] as Flow<T>).turn > flow.turn) low = middle + 1;
-      else high = middle;
-    }
-    this.#order.splice(low, 0, flow);
+    const before = this.#order.findIndex(({ turn }) => turn <= flow.turn);
+    this.#order.splice(before < 0 ? this.#order.length : before, 0, flow);
   }
 
   #countFlows({ user }: Account, change: number): void {
