@@ -40,8 +40,6 @@ export const knobTable = {
     flushNoiseMs: [3, 1, 6],
     /** A vote often waits for the end of an earlier flush. */
     flushesPerVote: [1.5, 1, 2],
-    /** Lists need flushes too, but start them this far ahead (node/ranges/closed-timestamps.ts). */
-    flushLeadMs: [250, 100, 500],
     /** A read waits this much longer before it also asks an avoided replica, which it would otherwise flood. */
     hedgeToAvoidedMs: [250, 50, 400],
   },

@@ -155,15 +155,14 @@ function isBehind(one: Cost, other: Cost, wasBehind: boolean): boolean {
 function workMs(work: Work, node: string, group: Group, live: Live, bound: Bound): number {
   const reported = (by: string, about: string): number | undefined => live.get(by)?.delays.get(about)?.[bound];
   const flushMs = (member: string): number => slowFlushMs(reported(member, member) ?? 0);
-  const stallMs = Math.max(0, flushMs(node) - knobs.routes.flushLeadMs);
   const majority = (group.length >> 1) + 1;
-  if (work === 'answer' || live.size < majority) return stallMs;
+  if (work === 'answer' || live.size < majority) return 0;
   // Nodes of 0.3.0 report nothing, but the other end of their links may.
   const linkMs = (member: string): number =>
     member === node ? 0 : (reported(node, member) ?? reported(member, node) ?? 0);
   const members = [...live.keys()];
   const ofMajority = (times: number[]): number => nthLeast(times, majority);
-  if (work === 'read') return stallMs + ofMajority(members.map(linkMs));
+  if (work === 'read') return ofMajority(members.map(linkMs));
   // A coordinator takes the quickest of three ways: all votes, two rounds to a majority, or an endorsed prepare.
   const voteMs = (member: string): number => linkMs(member) + knobs.routes.flushesPerVote * flushMs(member);
   const ways = [2 * ofMajority(members.map(voteMs))];
