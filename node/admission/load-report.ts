@@ -1,17 +1,8 @@
 /** Finds what limits an overloaded node, and who causes its load. What is admitted does not depend on it. */
 import type { Bottleneck, LoadSource, NodeLoad } from '../../client/wire/messages/load.ts';
+import type { PeerRecords } from '../membership/peer-records.ts';
 import type { Admission } from './admission.ts';
 import { TableWaits, type Pages } from './table-waits.ts';
-
-/** What heartbeats have recently shown of another node. */
-export interface PeerDelays {
-  readonly id: string;
-  /** How much longer than usual a round trip takes. */
-  readonly extraRoundTripMs: number;
-  /** How late its timers are. */
-  readonly lagMs: number;
-  readonly flushMs: number;
-}
 
 export interface LoadReportOptions {
   readonly topology: { readonly self: string };
@@ -21,7 +12,8 @@ export interface LoadReportOptions {
   readonly tickIntervalMs: number;
   readonly flushes: { readonly sumMs: number; readonly count: number };
   readonly pages: Pages;
-  readonly peerDelays: () => readonly PeerDelays[];
+  readonly records: PeerRecords;
+  readonly health: { isHealthy(id: string): boolean };
 }
 
 interface Suspect extends Bottleneck {
@@ -86,13 +78,18 @@ export class LoadReport {
 
   /** The longest delay. One that far exceeds the delay of requests belongs to a replica that they do without. */
   get #bottleneck(): Suspect {
-    const { topology, admission, peerDelays } = this.#options;
+    const { topology, admission, records, health } = this.#options;
     const processor: Suspect = { resource: 'processor', node: topology.self, peer: null, ms: lagFactor * this.#lagMs };
-    const others = peerDelays().flatMap(({ id, extraRoundTripMs, lagMs, flushMs }): Suspect[] => [
-      { resource: 'processor', node: id, peer: null, ms: lagFactor * lagMs },
-      { resource: 'disk', node: id, peer: null, ms: flushMs },
-      { resource: 'link', node: topology.self, peer: id, ms: extraRoundTripMs - lagFactor * lagMs - processor.ms },
-    ]);
+    const others = [...records].flatMap(([id, { session, usualRoundTripMs }]): Suspect[] => {
+      if (session === null || !health.isHealthy(id)) return [];
+      const busyMs = lagFactor * session.peerLagMs;
+      const queueMs = session.roundTripMs - usualRoundTripMs;
+      return [
+        { resource: 'processor', node: id, peer: null, ms: busyMs },
+        { resource: 'disk', node: id, peer: null, ms: session.delays.get(id)?.[1] ?? 0 },
+        { resource: 'link', node: topology.self, peer: id, ms: queueMs - busyMs - processor.ms },
+      ];
+    });
     const disk: Suspect = {
       resource: 'disk',
       node: topology.self,

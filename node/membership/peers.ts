@@ -211,13 +211,6 @@ export class Peers implements Outbox, LevelListener {
     for (const session of this.#sessions.values()) this.#takeLeaveOf(session);
   }
 
-  /** For the report of what limits an overloaded node. */
-  get delays(): { id: string; extraRoundTripMs: number; lagMs: number; flushMs: number }[] {
-    return [...this.#sessions].map(([id, { roundTripMs, peerLagMs, delays }]) => ({
-      id, extraRoundTripMs: roundTripMs - this.records.of(id).usualRoundTripMs, lagMs: peerLagMs, flushMs: delays.get(id)?.[1] ?? 0,
-    }));
-  }
-
   /** Messages that were given to sessions with other nodes so far, by the names of their tags. */
   get sent(): Record<string, number> {
     const counts: Record<string, number> = {};
