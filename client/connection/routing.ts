@@ -141,13 +141,8 @@ export class Router {
    * The live replica that reads from a majority soonest. One that has just returned is chosen only if there is no other, and `avoid`
    * last of all.
    */
-  replicaFor(partition: number, avoid: Peer | null): Peer | null {
-    return this.#firstLive(this.#routes.quickestFirst('read', this.coordinatorsOf(partition), this.groupOf(partition)), avoid);
-  }
-
-  /** For a transaction's lists. Of equally quick replicas it is the one that serves its other reads, so that they share frames. */
-  listerFor(partition: number): Peer | null {
-    return this.#firstLive(this.#routes.quickestFirst('read', this.coordinatorsOf(partition)), null);
+  replicaFor(partition: number, avoid: Peer | null, preferred = this.groupOf(partition)): Peer | null {
+    return this.#firstLive(this.#routes.quickestFirst('read', this.coordinatorsOf(partition), preferred), avoid);
   }
 
   /** Of the same replicas the one that is to coordinate transactions, by the same rule. */

@@ -83,9 +83,9 @@ export class PageCall extends Call<Page> implements Exchange {
   get #bestPeer(): Peer | null {
     const { route, isLocal } = this.#question;
     if (isLocal === true) return this.router.nearestFor(route.partition, null);
-    return this.#whole === this
-      ? this.router.replicaFor(route.partition, null)
-      : this.router.listerFor(route.partition);
+    // A transaction's lists prefer the replica that serves its other reads, so that they share frames.
+    const preferred = this.#whole === this ? undefined : this.router.coordinatorsOf(route.partition);
+    return this.router.replicaFor(route.partition, null, preferred);
   }
 
   protected start(): void {

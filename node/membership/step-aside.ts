@@ -52,7 +52,7 @@ export class StepAside {
     if (this.#options.topology.view.replicationFactor < 3) return 0;
     const asideMs = this.#aside?.why === 'stalling' ? this.#options.nowMs() - this.#aside.sinceMs : 0;
     const isLasting = asideMs >= knobs.stepAside.holdMs || this.#stalledWindows === this.#stalledShares.length;
-    return isLasting && this.#isStalling ? this.#meanStalledShare : 0;
+    return isLasting && this.#isStalling ? this.#options.peers.distances.stalledShare : 0;
   }
 
   /** Whether the process keeps pausing, and new calls go to other nodes. */
@@ -107,7 +107,7 @@ export class StepAside {
     this.#stalledShares.push(mayBeLoad ? 0 : late);
     peers.distances.busyLagMs = busy < 0.5 ? 0 : 2 * longestMs;
     peers.distances.busyShare = busy;
-    peers.distances.stalledShare = this.#meanStalledShare;
+    peers.distances.stalledShare = this.#stalledShares.reduce((sum, share) => sum + share) / this.#stalledShares.length;
   }
 
   #stayAside(why: Cause, nowMs: number, forMs: number): void {
@@ -186,7 +186,7 @@ export class StepAside {
   }
 
   get #stallsMoreThanAnother(): boolean {
-    const limit = (100 * this.#meanStalledShare) / knobs.stepAside.ratio;
+    const limit = (100 * this.#options.peers.distances.stalledShare) / knobs.stepAside.ratio;
     return this.#isStalling && this.#successors.some(({ session }) => (session?.strain.uselessPercent ?? 0) < limit);
   }
 
@@ -196,9 +196,5 @@ export class StepAside {
 
   get #stalledWindows(): number {
     return this.#stalledShares.filter((share) => share >= knobs.stepAside.stalledShareMin).length;
-  }
-
-  get #meanStalledShare(): number {
-    return this.#stalledShares.reduce((sum, share) => sum + share) / this.#stalledShares.length;
   }
 }
