@@ -61,10 +61,10 @@ export class CommitAnswers {
   }
 
   /** Clients of all releases answer `number-void` by sending the same commit under a new number, which counts no attempt. */
-  sendAgain(commit: PendingCommit, lease: number): void {
+  sendAgain(commit: PendingCommit): void {
     const answer: Message = [Tag.failed, commit.request, 'number-void', 'another transaction has aborted its batch'];
-    this.tell(commit, addNames(answer, { resend: lease }));
-    if (lease === 0) this.#options.leave(commit);
+    this.tell(commit, addNames(answer, { resend: 0 }));
+    this.#options.leave(commit);
   }
 
   /** The commit timed out before it was prepared. If it waited for a blocked transaction, the error names that transaction. */

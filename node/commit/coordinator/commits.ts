@@ -420,7 +420,7 @@ export class Commits {
       onOutcome: (decision, refusal) => {
         commit.ticket?.gate.finish(commit.ticket, decision === ABORT);
         if (refusal === causedByOthers && commit.client.level !== undefined) {
-          return this.#answers.sendAgain(commit, this.#reservations.keepForResend(commit));
+          return this.#answers.sendAgain(commit);
         }
         if (decision === ABORT) {
           this.#recent?.forget(commit.place.keys);

@@ -22,8 +22,6 @@ export const slowLeaseMsMax = 5_000;
 const reservationsMax = 16;
 /** How long an expired lease is remembered. A function that takes longer has exceeded the deadline of its call. */
 const rememberedMs = 60_000;
-/** An older client would not use the lease, and the keys would be blocked until it expires. */
-const levelOfResends = 5;
 
 interface Reservation {
   readonly commit: PendingCommit;
@@ -67,16 +65,6 @@ export class Reservations {
     this.#reservations.set(++this.#last, { commit, givenAtMs: now, untilMs: now + leaseMs, isOver: false });
     this.counters.turnsOffered++;
     return this.#last;
-  }
-
-  /** Keeps the place of a commit that its client will send again unchanged. Returns the lease's number, or 0 if there is none. */
-  keepForResend(commit: PendingCommit): number {
-    const { client, answered, isFollowed, joined } = commit;
-    const willReturn = client.open && !answered && (client.level ?? 0) >= levelOfResends;
-    // Other joined transactions would yield to the reservation, and lose an attempt.
-    if (!willReturn || isFollowed || joined !== null || !this.mayHave(commit)) return 0;
-    commit.state = 'leased';
-    return this.give(commit);
   }
 
   /** A key on which a commit that holds locks in other systems would wait for a reservation whose client may need those locks. */

@@ -117,9 +117,9 @@ describe('a batch on two groups', () => {
 
 describe('the members of a batch on two groups', () => {
   /** The transfers 1 and 2 have been prepared as one batch. */
-  function stage(level = 5) {
+  function stage() {
     const bench = new Bench(new Topology(view, 'n1'));
-    const client = Object.assign(bench.client(), { level });
+    const client = Object.assign(bench.client(), { level: 5 });
     const send = (request: number, member: number, { lease = 0, names = {} } = {}) => {
       const commit: Commit = [
         Tag.commit,
@@ -162,22 +162,14 @@ describe('the members of a batch on two groups', () => {
     return { send, prepared, refuse, recover };
   }
 
-  it('keep their places in the key queue, also while they are sent again', () => {
+  it('keep their places in the key queue until the batch is decided', () => {
     const { send, prepared, refuse } = stage();
     send(3, 1);
     expect(prepared()).toEqual([]);
     const { resent, leases, aborted } = refuse(Vote.stale, keyOf(1, 2));
     expect(resent).toEqual([1]);
     expect(aborted).toMatchObject([{ request: 2, reason: AbortReason.stale }]);
-    expect(prepared()).toEqual([]);
-    send(4, 1, { lease: leases[0]! });
-    expect(prepared()).toHaveLength(1);
-  });
-
-  it('block no key for an older client, which would not use the reservation', () => {
-    const { send, prepared, refuse } = stage(4);
-    send(3, 1);
-    expect(refuse(Vote.stale, keyOf(1, 2))).toMatchObject({ resent: [1], leases: [0] });
+    expect(leases).toEqual([0]);
     expect(prepared()).toHaveLength(1);
   });
 
