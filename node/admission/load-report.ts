@@ -58,9 +58,11 @@ export class LoadReport {
     return this.#options.busyShare() > saturated.busyShare || this.#bottleneck.ms > saturated.ms;
   }
 
+  /** A link may also have become longer, so the steady part of its round trip does not count. */
   get isLinkSaturated(): boolean {
-    const { resource, ms } = this.#bottleneck;
-    return resource === 'link' && ms > saturated.ms;
+    const { peer } = this.#bottleneck;
+    const session = peer === null ? null : this.#options.records.of(peer).session;
+    return session !== null && session.roundTripMs - session.distance[0] > saturated.ms;
   }
 
   tick(): void {

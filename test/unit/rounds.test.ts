@@ -34,13 +34,13 @@ async function costOf(
 ) {
   const look = async () => ({ nodes: (await db.status()) as unknown as NodeCounters[], calls });
   let [calls, isOver] = [0, false];
-  // Calls cost real test time, and few are needed for the warm-up, so slow the network down.
-  const far = cluster.slow(cluster.nodes, 60);
+  // Calls cost real test time, and few are needed for the warm-up, so slow the disks down.
+  const disks = cluster.nodes.map((id) => cluster.slowDisk(id, 100));
   const work = times(callers, async (caller) => {
     while (!isOver) await call(caller, calls++);
   });
   await sleep(1_200);
-  far.heal();
+  for (const disk of disks) disk.heal();
   cluster.slow(cluster.nodes, callers / 64);
   const before = await sleep(settleMs).then(look);
   const after = await sleep(120).then(look);
