@@ -200,8 +200,6 @@ export const knobTable = {
     queueMs: [100, 50, 150],
     /** Room beside the window for about sixteen keys, so that light clients need not queue. */
     reserveCost: [4_096, 2_048, 8_192],
-    /** A commit needs several iterations of the event loop, so one iteration may take only this fraction of the target. */
-    iterationsPerTarget: [4, 2, 6],
     /** A read this late probably waits for a lock on another replica, which this node does not see. */
     readStuckAfterMs: [500, 250, 1_000],
     /** A write this late probably waits for a lost node. */

@@ -72,8 +72,7 @@ export class AdmittedReads {
     this.#unanswered.delete(request);
     if (bytes === null) return ticket.gate.release(ticket);
     this.#expected(read.tag).learn(Math.max(0, bytes) / read.parts);
-    if (read === this.#starting) ticket.gate.finishLocally(ticket);
-    else ticket.gate.finish(ticket);
+    ticket.gate.finish(ticket, read === this.#starting);
   }
 
   #expected(tag: Tag): RecentPeak {

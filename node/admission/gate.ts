@@ -91,7 +91,6 @@ export class Gate {
   readonly #waiting = new Set<Ticket>();
   /** In no order. A set would cost each request noticeably more. */
   readonly #running: Ticket[] = [];
-  #finishedLocally: Ticket[] = [];
   /** The delay of the slower ones of recent requests. */
   readonly #slowMs = new RecentPeak();
   #waitingBytes = 0;
@@ -147,15 +146,9 @@ export class Gate {
     return ticket;
   }
 
-  /** The work is done, and its duration shows the load. `isAtypical`: it may have been cut short. */
+  /** The work is done, and its duration shows the load. `isAtypical`: it was cut short, or waited for nothing. */
   finish(ticket: Ticket, isAtypical = false): void {
     this.#end(ticket, this.#options.nowMs() - ticket.startedAtMs, isAtypical);
-  }
-
-  /** The work was done without waiting for anything. It counts until the end of this iteration, which keeps iterations short. */
-  finishLocally(ticket: Ticket): void {
-    this.#finishedLocally.push(ticket);
-    this.#serveSoon();
   }
 
   /** The work was abandoned, or waits for something other than capacity. A ticket may be released in any state. */
@@ -230,9 +223,6 @@ export class Gate {
 
   #serve(): void {
     const nowMs = this.#options.nowMs();
-    for (const ticket of this.#finishedLocally)
-      this.#end(ticket, knobs.admission.iterationsPerTarget * (nowMs - ticket.startedAtMs), true);
-    this.#finishedLocally = [];
     this.#isServingDue = false;
     this.#queue.serve(nowMs, 3 * this.window.delayMs, (ticket) => {
       if (ticket.deadlineAtMs - nowMs < this.neededMs) ticket.state = 'hopeless';
