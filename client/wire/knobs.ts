@@ -80,8 +80,6 @@ export const knobTable = {
     bytesMin: [1_024, 256, 4_096],
     /** The largest window, and the largest backlog for which a pause is excused: a quarter of what a session may queue. */
     bytesMax: [16_777_216, 65_536, 16_777_216],
-    /** Makes the window bound the number of small outcomes too. */
-    bytesPerOutcome: [200, 100, 400],
     /** Fewer queued writes cross even a narrow link sooner than a new session would open. */
     stuckBytes: [16_384, 4_096, 65_536],
     /** A replica must keep up this long before it votes again, so that a slow one fills its window first. */
@@ -92,8 +90,6 @@ export const knobTable = {
   health: {
     /** Half of the shortest delay that counts as late. */
     lookIntervalMs: [100, 50, 150],
-    /** One observation says nothing about a longer time. */
-    stepMsMax: [1_000, 500, 2_000],
     /** The time constant of the moving average. One pause of two seconds leaves a member healthy. */
     memoryMs: [4_000, 2_000, 6_000],
     /** An unhealthy member is useless most of the time. */

@@ -264,7 +264,7 @@ export class MemberHealth {
       if (node !== topology.self) record.verdict = verdictOf(record, typicalMs ?? 0, acknowledgeMs);
       const fault = node === topology.self ? ownFault : faultIn(record.verdict);
       const { health, session } = record;
-      const elapsedMs = health.openMs + Math.min(knobs.health.stepMsMax, gapMs);
+      const elapsedMs = health.openMs + Math.min(knobs.pauses.standstillMs, gapMs);
       health.openMs = fault === null ? Math.min(elapsedMs, session?.unansweredMs ?? 0) : 0;
       health.add(elapsedMs - health.openMs, fault);
       this.onJudged(node, elapsedMs - health.openMs, fault);
