@@ -13,7 +13,6 @@ import { knobs } from '../wire/knobs.ts';
 import { DeadlineQueue, type Queued } from '../wire/transport/deadline-queue.ts';
 import { isMuchSlower } from '../wire/transport/delay-estimate.ts';
 import { DelayWindow, type Slot } from '../wire/transport/delay-window.ts';
-import { RecentPeak } from '../wire/transport/flow-window.ts';
 import type { Session } from '../wire/transport/session.ts';
 import type { CallTimers } from './call-timers.ts';
 
@@ -35,7 +34,6 @@ export abstract class Paced implements Queued {
   state: 'new' | 'waiting' | 'hopeless' | 'moving' | 'passed' | 'ended' = 'new';
   isSent = false;
   queuedAtMs = 0;
-  passedAtMs = 0;
   slot: Slot | null = null;
 
   constructor(lane: Lane, size: number, cost: number, call: PacedCall | undefined) {
@@ -66,8 +64,6 @@ export class Lane {
   waitingSize = 0;
   /** The mean size of recent responses, per unit of a request's size. A peak would hold back many small reads. */
   responseBytes = 0;
-  /** The time that the slower ones of recent responses took. */
-  readonly responseMs = new RecentPeak();
   readonly queue = new DeadlineQueue<Paced>((request) => {
     request.state = 'hopeless';
     this.waitingSize -= request.size;
@@ -148,7 +144,6 @@ export class SendWindow {
     const { state, lane, size } = request;
     request.state = 'ended';
     this.#readClock();
-    if (request.isSent && request.call !== undefined) lane.responseMs.learn(this.#nowMs - request.passedAtMs);
     if (state === 'waiting') lane.waitingSize -= size;
     if (state === 'passed') {
       lane.inFlight = Math.max(0, lane.inFlight - size);
@@ -192,7 +187,6 @@ export class SendWindow {
     if (call !== undefined) {
       request.slot = this.#window.enter(request.cost, this.#runningMs);
       this.#coveredCount++;
-      request.passedAtMs = this.#nowMs;
       if (lane.isOfCommits) this.#commitCost += request.cost;
       call.isStarted = true;
     }
@@ -230,11 +224,9 @@ export class SendWindow {
     const isNodeSilent = this.#isNodeSilent;
     if (isNodeSilent) this.#window.narrowToLoad();
     this.#isFull = false;
+    const neededMs = sending.refusalMs + Math.max(3 * this.#window.delayMs, 2 * this.#window.steadyTargetMs);
     for (const lane of this.#lanes) {
-      const request = lane.queue.next(
-        this.#nowMs,
-        sending.refusalMs + 2 * Math.max(lane.responseMs.value, this.#window.steadyTargetMs),
-      );
+      const request = lane.queue.next(this.#nowMs, neededMs);
       if (request === undefined || !lane.hasRoomFor(request)) continue;
       if (request.call === undefined) return request;
       const { cost, deadlineAtMs } = request;

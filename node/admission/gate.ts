@@ -1,7 +1,6 @@
 /** Admits one kind of work: as much as its window allows, and the rest in a fair order while it can meet its deadline. */
 import { knobs } from '../../client/wire/knobs.ts';
 import { DelayWindow, type Slot } from '../../client/wire/transport/delay-window.ts';
-import { RecentPeak } from '../../client/wire/transport/flow-window.ts';
 import { invariant } from '../invariant.ts';
 import type { Account } from './account.ts';
 import { FairQueue, type Share } from './fair-queue.ts';
@@ -91,8 +90,6 @@ export class Gate {
   readonly #waiting = new Set<Ticket>();
   /** In no order. A set would cost each request noticeably more. */
   readonly #running: Ticket[] = [];
-  /** The delay of the slower ones of recent requests. */
-  readonly #slowMs = new RecentPeak();
   #waitingBytes = 0;
   #reserveLeft = knobs.admission.reserveCost;
   #isServingDue = false;
@@ -113,7 +110,7 @@ export class Gate {
 
   /** Under load, a request is started only with this much time left. */
   get neededMs(): number {
-    return 1.5 * Math.min(this.#slowMs.value, 2 * this.window.steadyTargetMs);
+    return Math.min(2 * this.window.delayMs, 3 * this.window.steadyTargetMs);
   }
 
   get longestWaitMs(): number {
@@ -169,8 +166,6 @@ export class Gate {
   tick(linkQueueMs = 0): void {
     const nowMs = this.#options.nowMs();
     this.window.advance(nowMs, !this.#queue.isEmpty);
-    // Otherwise one slow request could keep all with short deadlines from starting.
-    if (this.#running.length === 0) this.#slowMs.value /= 2;
     if (!this.isInUse && this.#queue.isEmpty) return;
     const stuckBeforeMs = nowMs - this.window.targetMs - this.#options.stuckAfterMs - 2 * linkQueueMs;
     for (const ticket of this.#running.filter(({ startedAtMs }) => startedAtMs <= stuckBeforeMs)) {
@@ -199,7 +194,6 @@ export class Gate {
     last.runningIndex = ticket.runningIndex;
     if (last !== ticket) this.#running[last.runningIndex] = last;
     ticket.account.running--;
-    if (delayMs !== null) this.#slowMs.learn(delayMs);
     if (slot === null) this.#reserveLeft += ticket.cost;
     else this.window.leave(slot, delayMs, isAtypical);
     if (!this.#queue.isEmpty) this.#serveSoon();

@@ -58,8 +58,8 @@ export class FlowWindow {
 }
 
 /**
- * Estimates the size or duration of answers before they are known. The estimate rises at once and falls gradually:
- * overestimating costs a short delay, but underestimating costs memory, or an outcome that is unknown at its deadline.
+ * Estimates the size of answers before they are known. The estimate rises at once and falls gradually:
+ * overestimating costs a short delay, but underestimating costs memory.
  */
 export class RecentPeak {
   value: number;
