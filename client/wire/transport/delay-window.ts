@@ -205,7 +205,8 @@ export class DelayWindow {
     const change = Math.max(-2, (targetMs - delayMs) / Math.min(2 * targetMs, Math.max(targetMs, delayMs)));
     const gain = change > 0 ? this.#gain : 1;
     const limit = this.#limit + gain * change * cost + share * tuning.smallCost;
-    if (limit < windowBounds.min)
+    // Narrowing does not shorten a delay that remains at the smallest window, or one that other work causes.
+    if (change < 0 && (limit < windowBounds.min || this.isDisturbed))
       this.#slackMs = Math.min(tuning.slackMsMax, this.#slackMs + share * (delayMs - targetMs));
     this.#limit = Math.min(windowBounds.max, Math.max(windowBounds.min, limit));
   }
