@@ -161,7 +161,7 @@ it('transactions that queue for a key leave a pausing coordinator with the new c
 });
 
 it('a transaction that a pausing coordinator returns too late fails as overloaded', async () => {
-  await simulate({ seed: 6 }, async ({ db, cluster, sleep }) => {
+  await simulate({ seed: 4 }, async ({ db, cluster, sleep }) => {
     await sleep(1_000);
     for (const node of cluster.nodes) cluster.slowDisk(node, 12);
     cluster.stutter('n1', 570, 600);
