@@ -63,6 +63,11 @@ function statementOf(dialect, step, args) {
     remove: `DELETE FROM accounts WHERE id = ${first}`,
     get: `SELECT n FROM accounts WHERE id = ${first}`,
     move: `UPDATE accounts SET id = ${args[1]} WHERE id = ${first}`,
+    moveByAlias: `UPDATE accounts SET id = ${args[1]} WHERE _rowid = ${first}`,
+    overflow: `INSERT IGNORE INTO accounts VALUES (99999999999, 1) ${onConflict}`,
+    expel: `DELETE FROM members WHERE id = ${first}`,
+    pairs: `SELECT email FROM accounts,members WHERE accounts.id = ${first}`,
+    draw: 'SELECT id FROM accounts WHERE id < 25 ORDER BY RAND() LIMIT 1',
     lock: `SELECT n FROM accounts WHERE id = ${first} FOR UPDATE`,
     open: `INSERT INTO accounts VALUES (${first}, 0)`,
     member: `UPDATE members SET n = n + 1 WHERE id = ${first}`,
@@ -213,9 +218,15 @@ const wrongOnBoth = [
   'pool.remove.30 a.begin a.open.30 pool.get.30 a.commit',
 ];
 const wrong = {
-  mysql: wrongOnBoth,
+  mysql: [
+    ...wrongOnBoth,
+    'a.begin a.moveByAlias.10.11 pool.get.11 a.commit',
+    'a.begin a.overflow pool.get.2147483647 a.commit',
+    'a.begin a.expel.1001 pool.pairs.20 a.commit',
+  ],
   postgres: [
     ...wrongOnBoth,
+    'a.begin a.savepoint a.get.10 b.begin b.open.21 a.release a.savepoint a.write pool.add.21 b.commit a.commit',
     'a.begin a.remove.10 b.begin b.get.10 b.commit a.commit',
     'a.begin a.add.10 b.begin b.add.30 a.get.30 b.commit a.commit',
     'a.begin a.set a.defer pool.defer.2 a.commit',
@@ -349,6 +360,7 @@ export function testHiddenTriggers(setUp) {
     expect(await joined('a.begin a.apply.ann pool.get.10 a.rollback')).toContainEqual([{ n: 0 }]);
     // MariaDB shows that there is a trigger, which then counts as using all tables.
     if (!mysqld) return;
+    expect(await joined(`a.begin a.apply.ann ${'pool.draw '.repeat(30)}a.rollback`)).toBeInstanceOf(Array);
     expect(await joined('pool.add.10 a.begin a.apply.ann pool.get.10 a.rollback')).toContainEqual([{ n: 1 }]);
     expect(await joined('pool.apply.bob a.begin a.add.10 pool.authors a.rollback')).toContainEqual([{ id: 'bob' }]);
   });

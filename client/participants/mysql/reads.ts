@@ -75,6 +75,7 @@ export function selectionOf(statement: string): Selection | undefined {
   const code = text.replaceAll(inertText, (inert) => '_'.repeat(inert.length));
   const { updated, read = updated, condition } = simpleTarget.exec(code)?.indices?.groups ?? {};
   if (read === undefined || condition === undefined || /\S\s*\bselect\b/i.test(code)) return undefined;
+  if (/[,(]/.test(code.slice(...read))) return undefined;
   const isComplex = /[@;]|\b(?:(?!(?:and|or|not|in)\b)\w+\s*\(|(?:order|group|having|limit|returning|for|lock)\b)/i;
   return isComplex.test(code.slice(...condition))
     ? undefined
@@ -92,15 +93,25 @@ export function mayChange(statement: string, condition: string, computed: readon
       ?.some((name) => !/^.\w+.$/.test(name))
   )
     return true;
+  // It is a second name of the primary key.
+  if (/\b_rowid\b/i.test(statement)) return true;
   const [, assignments = ''] = /\bupdate\b(.*?)(?:\swhere\b|$)/s.exec(codeOf(statement)) ?? [];
   const assigned = assignments.match(/[\p{L}\w$]+(?=[`"]?\s*:?=)/gu) ?? [];
   const used = new Set(codeOf(condition).match(/[\p{L}\w$]+/gu));
   return [...assigned, ...computed].some((name) => used.has(name.toLowerCase()));
 }
 
-/** Whether a column of this type stores the SQL value without rounding or cutting it. */
-export function isStoredAsIs(value: string, type: string): boolean {
-  if (/^(?:tiny|small|medium|big)?int\b/.test(type)) return /^(?:-?\d+|'-?\d+')$/.test(value);
+const integerBits: Record<string, number> = { tinyint: 8, smallint: 16, mediumint: 24, int: 32, bigint: 64 };
+
+/** Whether a column of this type stores the SQL value without rounding, cutting or replacing it. */
+export function isStoredAsIs(value: string, type: string, isGenerated: boolean): boolean {
+  const bits = integerBits[type.replace(/\W.*/s, '')];
+  if (bits !== undefined) {
+    if (!/^(?:-?\d+|'-?\d+')$/.test(value)) return false;
+    const given = BigInt(value.replaceAll("'", ''));
+    const stored = type.includes('unsigned') ? BigInt.asUintN(bits, given) : BigInt.asIntN(bits, given);
+    return stored === given && !(isGenerated && given === 0n);
+  }
   const length = type === 'uuid' ? 36 : Number(/^(?:char|varchar|varbinary)\((\d+)/.exec(type)?.[1]);
   return /^'(?:[^'\\]|\\.)*'$/s.test(value) && value.length - 2 <= length;
 }

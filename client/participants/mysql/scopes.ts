@@ -248,12 +248,10 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     )) {
       const position = columns.findIndex(([each]) => each === name);
       const [, type = '', , , , extra] = columns[position] ?? [];
+      const isGenerated = extra === 'auto_increment';
       const equals = (value: string): string | undefined =>
-        !prefix && isStoredAsIs(value, type) ? `${connection.escapeId(name)} = ${value}` : undefined;
-      keys.set(key, [
-        ...(keys.get(key) ?? []),
-        { name: String(name), position, isGenerated: extra === 'auto_increment', equals },
-      ]);
+        !prefix && isStoredAsIs(value, type, isGenerated) ? `${connection.escapeId(name)} = ${value}` : undefined;
+      keys.set(key, [...(keys.get(key) ?? []), { name: String(name), position, isGenerated, equals }]);
     }
     const condition = conflictCondition(insert, [...keys.values()]);
     return condition === undefined ? undefined : { table: insert.table, condition };
@@ -370,7 +368,9 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     // The rows may be those of another connection, which may also have committed meanwhile.
     return (
       isDeepStrictEqual(uncommitted, await this.rowsOf(query)) &&
-      isDeepStrictEqual(committed, await at('READ COMMITTED'))
+      isDeepStrictEqual(committed, await at('READ COMMITTED')) &&
+      // A random result can differ too, but only an uncommitted row blocks this read.
+      (await at('SERIALIZABLE')) === undefined
     );
   }
 

@@ -254,6 +254,8 @@ export class Savepoints<Result> {
     for (const nested of others) {
       const { level = this.#level, statements } = nested;
       const access = this.#accessBeside(nested, traits);
+      // The end of a savepoint also ends all later ones.
+      if (/\b(?:release|rollback)\b/.test(traits.words)) nested.depth = undefined;
       nested.isMixed ||= leavesWork;
       nested.keepsSavepoint ||= leavesWork && !isRowWrite(traits) && ownOf(call.borrower).length > 0;
       if (access === 'conflicting' && isRowWrite(traits)) {
@@ -405,7 +407,7 @@ export class Savepoints<Result> {
       nested.hasOldSnapshot = this.#reads.isOld(this.#level);
       nested.followsGuardedWrite = this.#locks.isGuarding;
       nested.scope = await this.#host.open(`dtp_nested_${++this.#savepoints}`, nested.isReadOnly === true);
-      nested.depth = this.#started.length;
+      if (this.#started.every(({ depth }) => depth !== undefined)) nested.depth = this.#started.length;
       this.#started.push(nested);
     }
     if (nested.isMixed && /\brollback\b/.test(traits.words)) throw this.#refuseRollback();

@@ -49,7 +49,7 @@ export interface SpareHost {
 
 /** What an open nested transaction has done. */
 export interface OpenWork {
-  /** The number of transactions that had a savepoint when it got its own. */
+  /** The number of transactions that had a savepoint when it got its own. Undefined if one may have been released since. */
   depth?: number | undefined;
   /** One of each shape. */
   readonly statements: Map<string, Traits>;
