@@ -89,9 +89,8 @@ export class Readings {
   }
 
   /**
-   * How fast the clock was, if the store had a later change than the point before the point's time; otherwise 0. Unless
-   * the two clocks agree earlier or at the reading `last`, the store's may be the wrong one. `history` begins with the
-   * point's branch.
+   * How fast the clock was, if the store had a later change than the point before the point's time; otherwise 0. A clock
+   * that has not been corrected by the reading `last` keeps its own times. `history` begins with the point's branch.
    */
   async fastMsAt(point: Point, history: readonly Branch[], last: Reading): Promise<number> {
     for (const [place, branch] of history.entries()) {
@@ -102,8 +101,8 @@ export class Readings {
         const content = await branch.files.read(segment);
         if (!(content instanceof BackupFault) && content.rows.every(({ version }) => version <= after)) continue;
         const fastMs = segment.timeMs - storedMs;
-        const skews = [await this.#skewBefore(history[0] as Branch), await skewOf(last)];
-        return skews.some((ms) => Math.abs(ms) <= toleranceMs && fastMs - ms > toleranceMs) ? fastMs : 0;
+        const skewMs = await skewOf(last);
+        return Math.abs(skewMs) <= toleranceMs && fastMs - skewMs > toleranceMs ? fastMs : 0;
       }
     }
     return 0;

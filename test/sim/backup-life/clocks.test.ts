@@ -220,7 +220,7 @@ it.each([
   [
     'never, but has become fast',
     'write open jump:20000 write wait:25000 write mark wait:25000 write stop',
-    'refused',
+    'warned',
     'warned',
   ],
   ['without any trace', `${fastWithoutBackup} reboot boot open write stop`, 'warned', 'warned'],
