@@ -18,14 +18,16 @@ function runRow({
   waitsFor,
   error,
   possibleUndos = [],
+  restored,
 }: RunSummary & Partial<Termination>): RunRow {
+  const origin = restored ? 'Restored from a backup. ' : '';
   const owed = possibleUndos.length > 0 ? `Possibly owed undos: ${possibleUndos.join(', ')}. ` : '';
   return {
     workflow,
     id,
     status,
     startMs: startedAt.getTime(),
-    note: clip(escapeControls(owed + (error ?? waitsFor.join(', '))), 600),
+    note: clip(escapeControls(origin + owed + (error ?? waitsFor.join(', '))), 600),
   };
 }
 

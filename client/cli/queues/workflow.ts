@@ -84,10 +84,16 @@ function stepRow({
   );
 }
 
-function terminationLines({ owedUndos = [], possibleUndos = [], children = [] }: Partial<Termination>): string[] {
+function terminationLines({
+  owedUndos = [],
+  possibleUndos = [],
+  children = [],
+  restored,
+}: Partial<Termination>): string[] {
   return [
     `owed undos: ${owedUndos.join(', ') || 'none'}`,
     ...(possibleUndos.length > 0 ? [`possibly owed undos: ${possibleUndos.join(', ')}`] : []),
+    ...(restored ? ['restored from a backup: the original run may have taken further steps'] : []),
     ...children.map(({ workflow, id }) => `cancelled child: ${workflow} ${id}`),
   ].map((line) => escapeControls(line));
 }
@@ -106,7 +112,8 @@ function detailLines(run: RunDetails, { paint }: Terminal): string[] {
     result: brief(run.result),
   };
   const lines = Object.entries(facts).flatMap(([name, value]) => (value ? [escapeControls(`${name}: ${value}`)] : []));
-  if (run.status === 'terminated' || run.possibleUndos !== undefined) lines.push(...terminationLines(run));
+  if (run.status === 'terminated' || (run.possibleUndos ?? run.restored) !== undefined)
+    lines.push(...terminationLines(run));
   const head = ['step', 'kind', 'status', 'started', 'time', 'attempts', 'result or error'];
   return run.steps.length === 0 ? lines : [...lines, '', ...table(head, run.steps.map(stepRow), { paint })];
 }

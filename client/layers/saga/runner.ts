@@ -188,12 +188,23 @@ function afterAction(state: SagaState, result: unknown): SagaState {
 /** Ends the saga, or enqueues the job for `state.step`. */
 function store(tx: Transaction, saga: AnySaga, id: string, state: SagaState): void {
   const { cause, results, step, steps } = state;
+  const mayNeedUndo = (name: string): boolean =>
+    !saga.steps.some((each) => each.name === name && each.compensate === undefined);
+  const possibleUndos =
+    state.possibleUndos ?? (cause && state.wasRestored && steps.slice(step + 1).filter(mayNeedUndo));
   if (step >= 0 && step < steps.length) {
     const job = tx.enqueue(queueOf(saga.name), id);
-    return tx.set(stateKey(saga.name, id), { ...state, job, failures: 0, lastError: null });
+    return tx.set(stateKey(saga.name, id), {
+      ...state,
+      ...(possibleUndos && { possibleUndos }),
+      job,
+      failures: 0,
+      lastError: null,
+    });
   }
+  const doubts = possibleUndos && { restored: true as const, ...(possibleUndos.length > 0 && { possibleUndos }) };
   const result: SagaResult =
-    cause === undefined ? { status: 'completed', results } : { status: 'compensated', ...cause };
+    cause === undefined ? { status: 'completed', results } : { status: 'compensated', ...cause, ...doubts };
   tx.delete(stateKey(saga.name, id));
   tx.set(resultKey(saga.name, id), result, { expireInMs: saga.keepResultMs });
 }

@@ -46,11 +46,23 @@ export interface SagaState {
   readonly aborted?: string | undefined;
   /** Equals `job` if the current compensation is to be taken as done. */
   readonly skippedJob?: string;
+  /** It comes from a backup, and the original may have taken further steps. */
+  readonly wasRestored?: true;
+  /** With `wasRestored`: the steps that the compensation leaves out. */
+  readonly possibleUndos?: readonly string[];
 }
 
 export type SagaResult =
   | { readonly status: 'completed'; readonly results: Readonly<Record<string, unknown>> }
-  | { readonly status: 'compensated'; readonly failedStep: string; readonly error: string };
+  | {
+      readonly status: 'compensated';
+      readonly failedStep: string;
+      readonly error: string;
+      /** Set if the saga was restored from a backup. */
+      readonly restored?: true;
+      /** The steps that the original may have taken, and whose compensations have not run. Absent if there are none. */
+      readonly possibleUndos?: readonly string[];
+    };
 
 const generatedIdLength = 26;
 const stuckAfterFailures = 3;

@@ -5,7 +5,7 @@ import { decodeValue } from '../../wire/values/values.ts';
 import { Wakeup, type Consumer } from '../queue/worker/consumer.ts';
 import { leaseLost } from '../queue/worker/lease.ts';
 import type { Transaction } from '../transaction.ts';
-import { endRun, storedNamesMax } from './ending.ts';
+import { endRun, restoredField, storedNamesMax } from './ending.ts';
 import { Superseded, withOpen, type Log } from './log.ts';
 import type { Outcome, Pending, Replay } from './replay.ts';
 import { nameFields, type Run } from './rows.ts';
@@ -142,7 +142,7 @@ export class Activation {
     if (outcome.kind !== 'compensating' && this.#replay.hasBranchesToStop) this.#warnOfSkippedCleanup();
     if (!('error' in outcome) && log.run.cancel !== undefined) this.#warnOfCaughtCancellation();
     if (outcome.kind !== 'failed')
-      return (tx, run) => finish(tx, log, this.#host.definition, run, outcome, this.#replay.unsettled);
+      return (tx, run) => finish(tx, log, this.#host.definition, run, outcome, this.#replay);
     return log.commit({ kind: 'compensate', name: '' }, () => ({
       end: { error: outcome.error, ...codeField(outcome) },
       run: { isCompensating: true },
@@ -315,12 +315,19 @@ export async function finish(
   definition: Workflow,
   run: Run,
   outcome: Exclude<Outcome, { kind: 'bug' }>,
-  unsettled: readonly string[] = [],
+  replay: Replay | undefined,
 ): Promise<Run> {
   const { rows } = log;
   if ('error' in outcome) {
+    const unsettled = [...(replay?.unsettled ?? []), ...((run.wasRestored && replay?.skipped) ?? [])];
     const owed = unsettled.length > 0 && { possibleUndos: unsettled.slice(0, storedNamesMax) };
-    return endRun(tx, rows, run, { status: 'compensated', error: outcome.error, ...owed }, outcome.code);
+    return endRun(
+      tx,
+      rows,
+      run,
+      { status: 'compensated', error: outcome.error, ...owed, ...restoredField(run) },
+      outcome.code,
+    );
   }
   if (outcome.kind === 'completed') {
     const result = decodeValue(outcome.value);

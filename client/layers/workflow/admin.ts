@@ -170,9 +170,18 @@ export async function workflowResult<R>(
     options,
   );
   if (result.status !== 'terminated') return result;
-  const { error: reason, owedUndos, possibleUndos, children } = result;
+  const { error: reason, owedUndos, possibleUndos, children, restored } = result;
   const advice = 'Its undos were not run. dtp workflow show lists those that are owed.';
-  const details = { id, run: 'terminated', reason, owedUndos, possibleUndos, children, advice };
+  const details = {
+    id,
+    run: 'terminated',
+    reason,
+    owedUndos,
+    possibleUndos,
+    children,
+    ...(restored && { restored }),
+    advice,
+  };
   throw new DtpError('invalid-argument', `${subject} was terminated, and has no result. Reason: ${reason}`, details);
 }
 

@@ -24,6 +24,8 @@ const cancellationsPerCommit = 100;
 /** Keeps a stored result below the size limit of a value. */
 export const storedNamesMax = 1_000;
 
+export const restoredField = ({ wasRestored }: Run): { restored?: true } => (wasRestored ? { restored: true } : {});
+
 /** Returns the run's last row, which the caller writes. `code` is for the parent. */
 export async function endRun(
   tx: Transaction,
@@ -94,7 +96,7 @@ async function inspect(
     const result = await tx.get<StoredResult | undefined>(rows.listed('result'));
     if (result?.status !== 'terminated') throw finishedRun(rows);
     const { owedUndos, possibleUndos, children } = result;
-    return { run, report: { owedUndos, possibleUndos, children } };
+    return { run, report: { owedUndos, possibleUndos, children, ...restoredField(run) } };
   }
   // Log rows never change, so the run's row validates them.
   const log = await rows.readLog(db, run);
@@ -103,7 +105,7 @@ async function inspect(
   const calls = await endedCalls(db, rows, run);
   const ended = new Set(calls.map(labelOf));
   const open = Object.values(run.open).filter((step) => !ended.has(labelOf(step)));
-  return { run, report: reportOf([...log, ...(own ? [own] : []), ...calls], open) };
+  return { run, report: { ...reportOf([...log, ...(own ? [own] : []), ...calls], open), ...restoredField(run) } };
 }
 
 /** The calls whose children have ended while no worker could continue the run. Those children undo nothing more. */
@@ -150,6 +152,7 @@ async function terminate(tx: Transaction, rows: RunRows, run: Run, report: Termi
     owedUndos: report.owedUndos.slice(0, storedNamesMax),
     possibleUndos: report.possibleUndos.slice(0, storedNamesMax),
     children: report.children.slice(0, cancellationsPerCommit),
+    ...restoredField(run),
   };
   rows.deleteTimer(tx, run);
   // A running step may have used its id.

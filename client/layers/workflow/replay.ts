@@ -74,6 +74,9 @@ function isUnsettled({ kind, undo }: Pending, row: LogRow): boolean {
   return row.isUnsettled ?? (kind === 'step' && undo !== undefined && (row.attempts ?? 0) > (row.isCancelled ? 0 : 1));
 }
 
+/** A transaction's writes are lost with the original database. A child has steps of its own. */
+const mayNeedUndo = ({ kind, undo }: Request): boolean => kind === 'call' || (kind === 'step' && undo !== undefined);
+
 export class Replay implements Requests {
   /** The requests that have no row yet, by label. */
   readonly pending = new Map<string, Pending>();
@@ -85,6 +88,7 @@ export class Replay implements Requests {
   readonly #rows: RunRows;
   readonly #listener: Listener;
   readonly #names: StepNames;
+  readonly #skipped = new Set<string>();
   readonly #undos: Request[] = [];
   /** The undos of steps that never began. A worker of 0.4.0 runs them, so the log may have their rows. */
   readonly #needlessUndos = new Set<string>();
@@ -120,6 +124,12 @@ export class Replay implements Requests {
     return (
       !this.isStopped && (this.#ignored.length > 0 || [...this.pending.values()].some((each) => !each.isProtected))
     );
+  }
+
+  /** The names of the requests that have not run here, and would need an undo if they had. */
+  get skipped(): string[] {
+    const pending = [...this.pending.values()].filter(mayNeedUndo).map(({ name }) => name);
+    return [...this.#skipped, ...pending].filter((name) => !this.unsettled.includes(name));
   }
 
   get nowMs(): number {
@@ -212,12 +222,16 @@ export class Replay implements Requests {
       );
     if (this.outcome?.kind === 'compensating') return never();
     if (currentPart() === 'cleanup') return this.#add(this.#admitted(request), { isProtected: true });
-    if (this.isStopped) return this.#rejectStopped();
+    if (this.isStopped) {
+      this.#noteSkipped(request);
+      return this.#rejectStopped();
+    }
     const followsCancel = turn.isCancel || turn.step?.followsCancel === true;
     if (!turn.isOpen) {
       // `Promise.all` rejects as soon as one branch has cleaned up. The others finish the cleanup that they have begun.
       if (turn.step?.followsCancel === true && this.isCleanup(turn.step))
         return this.#add(this.#admitted(request), { followsCancel });
+      this.#noteSkipped(request);
       if (this.#stopsBranches) return this.#rejectStopped();
       return handled(new Promise((_resolve, reject) => this.#ignored.push(reject)));
     }
@@ -252,6 +266,10 @@ export class Replay implements Requests {
     if (this.#used.rows < logRows && this.#used.bytes <= logBytes) return;
     const limit = this.#used.bytes > logBytes ? `${logBytes / 2 ** 20} MiB` : `${logRows} steps`;
     throw misuse(`The run's log has reached its limit of ${limit}. Call wf.restart, or move work into children.`);
+  }
+
+  #noteSkipped(request: Request): void {
+    if (mayNeedUndo(request)) this.#skipped.add(request.name);
   }
 
   #end(outcome: Outcome, isByCancel = false): void {
@@ -326,6 +344,7 @@ export class Replay implements Requests {
       });
     else if (isUnsettled(step, row)) this.unsettled.unshift(name);
     else if (row.attempts === 0) this.#needlessUndos.add(labelOf({ kind, name, isUndo: true }));
+    if (row.isCancelled && row.child === undefined && !owesUndo(step, row)) this.#noteSkipped(step);
     if (row.isCancelled) step.reject(new WorkflowCancelled(cancelledText));
     else if (row.error !== undefined) step.reject(new StepFailed(row.error, name, row.code));
     else if (step.namesChannel === true && row.channel !== undefined)

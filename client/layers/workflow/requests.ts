@@ -127,7 +127,7 @@ export function startWorkflow(
   return { id, started: editsOf(tx, db).add(tx, { prepare, apply }) };
 }
 
-type NewRun = Pick<Run, 'serial' | 'identity' | 'version' | 'parent' | 'keepResultMs'>;
+type NewRun = Pick<Run, 'serial' | 'identity' | 'version' | 'parent' | 'keepResultMs' | 'wasRestored'>;
 
 /** Resolves to false if a run with the id is unfinished or still has its result. */
 export async function createIfFree(

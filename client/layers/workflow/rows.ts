@@ -157,6 +157,8 @@ export interface Run {
   readonly keepResultMs?: number | undefined;
   readonly cancel?: 'requested' | 'logged';
   readonly isCompensating?: true;
+  /** It or its parent comes from a backup. Nothing shows how far the original got, so the mark stays. */
+  readonly wasRestored?: true;
   readonly endMs?: number;
   readonly parent?: RunName & { readonly channel: string };
   readonly trace?: TraceContext;
@@ -184,6 +186,8 @@ export interface Termination {
   readonly possibleUndos: readonly string[];
   /** The unfinished children. They are cancelled, and undo their own steps. */
   readonly children: readonly RunName[];
+  /** Set if the run was restored from a backup. The original may have taken steps that no list here names. */
+  readonly restored?: true;
 }
 
 export type WorkflowResult<Result = unknown> =
@@ -198,6 +202,8 @@ export type WorkflowResult<Result = unknown> =
       readonly error: string;
       /** The steps that may have taken effect, and were not undone. Absent if there are none. */
       readonly possibleUndos?: readonly string[];
+      /** Set if the run was restored from a backup. The original may have taken steps that no list here names. */
+      readonly restored?: true;
     };
 
 /** `workflowResult` rejects for a termination. A caller that tells two statuses apart would take it for a success, or for undone. */

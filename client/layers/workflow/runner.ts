@@ -162,8 +162,12 @@ async function activate(host: Host, log: Log, { claim, signal }: JobRun<Message>
   if (run.round > 0 && run.length === 0) await db.deleteAll(rows.key(run.serial, 'round', run.round - 1));
   if (isUntouched && run.cancel === 'requested' && run.round === 0) {
     const outcome = { kind: 'compensating', error: cancelledText } as const;
+    // This only finds the names of the first steps. A run whose input is refused must still end.
+    const replay = run.wasRestored && (await replayed(host, log, input).catch(() => undefined));
     return (tx, stored) =>
-      log.isCurrent(stored) ? finish(tx, log, definition, log.resumed(tx, stored), outcome) : rows.woken(tx, stored);
+      log.isCurrent(stored)
+        ? finish(tx, log, definition, log.resumed(tx, stored), outcome, replay)
+        : rows.woken(tx, stored);
   }
   const replay = await replayed(host, log, input);
   log.begun ??= begunAfterCrash(replay, run, claim.envelope);

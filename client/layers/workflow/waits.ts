@@ -156,7 +156,12 @@ export class Waits {
       await tx.getMany(starts.filter(({ call }) => call.id !== undefined).map(({ childRows }) => childRows.run));
       for (const { step, call, serial, child, childRows } of starts) {
         const parent = { workflow: rows.workflow, id: rows.id, channel: channelsOf(step)[0] as string };
-        const fields = { serial, version: call.version, parent };
+        const fields = {
+          serial,
+          version: call.version,
+          parent,
+          ...(stored.wasRestored && { wasRestored: stored.wasRestored }),
+        };
         if (call.id === undefined) createRun(tx, childRows, call.input, fields);
         else if (!(await createIfFree(tx, childRows, call.input, fields))) {
           const error = `Workflow ${child.workflow} already has a run with the id ${child.id}. Give the child another id.`;

@@ -1,6 +1,6 @@
 /**
  * A restore gives all rows new versions. A message keeps its old one in its envelope, so that a relay can still order it. A schedule is
- * marked, because its next occurrences may already have run.
+ * marked, because its next occurrences may already have run. So is a run or saga that may have taken further steps.
  */
 import { decodeKey } from '../../../keys/keys.ts';
 import type { Key, Value, Version } from '../../../wire/messages/transaction.ts';
@@ -8,12 +8,13 @@ import { isFeatureKey } from '../../../wire/placement/feature-range.ts';
 import { decodeValue, encodeValue } from '../../../wire/values/values.ts';
 import { isMessageFamily, isScheduleKey, type Envelope } from './rows.ts';
 
-/** The value to restore for a row of a backup. It is the same object unless the row is a message or a schedule. */
+/** The value to restore for a row of a backup. It is the same object unless the row is one of those. */
 export function valueToRestore(key: Key, version: Version, value: Value): Value {
   if (value === null || !isFeatureKey(key)) return value;
   try {
     const parts = decodeKey(key);
     if (isMessageFamily(parts[0])) return messageToRestore(value, version);
+    if (isProgressKey(parts)) return progressToRestore(value);
     return isScheduleKey(parts) ? scheduleToRestore(value) : value;
   } catch {
     // A client can store any bytes under such a key. They must not prevent the restore.
@@ -26,6 +27,19 @@ function messageToRestore(value: Uint8Array, version: Version): Uint8Array {
   if (typeof envelope?.serial !== 'string') return value;
   const [times, committed] = envelope.restored ?? [0, envelope.committed ?? version];
   return encodeValue({ ...envelope, restored: [times + 1, committed] } satisfies Envelope);
+}
+
+/** The key of a `Run` or a `SagaState`. */
+function isProgressKey([family, part]: Iterable<unknown>): boolean {
+  const [, feature, , kind] = family as unknown[];
+  return feature === 'workflow' ? kind === 'run' && part === 'run' : feature === 'saga' && kind === 'state';
+}
+
+function progressToRestore(value: Uint8Array): Uint8Array {
+  const row = decodeValue(value) as Record<string, unknown>;
+  const goesForward =
+    ('turn' in row || 'job' in row) && (row['endMs'] ?? row['isCompensating'] ?? row['cause']) === undefined;
+  return goesForward ? encodeValue({ ...row, wasRestored: true }) : value;
 }
 
 function scheduleToRestore(value: Uint8Array): Uint8Array {
