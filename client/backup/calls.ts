@@ -31,9 +31,33 @@ export async function openWithBackup(
   }
 }
 
+/** What `close` must wait for, if anything. */
+const lastChecks = new WeakMap<Router, () => Promise<unknown> | undefined>();
+
+/** Warns once if a directory is written without its backup. It checks at the first write, as not every program closes, and at `close`. */
+export function watchWrites(router: Router): Router {
+  const missesBackup = router.settings.embedded?.missesBackup;
+  if (missesBackup === undefined) return router;
+  let written = 0;
+  let warning: Promise<boolean> | undefined;
+  const warnAfter = async (earlier: typeof warning): Promise<boolean> =>
+    (await earlier) === true || (await backupApi()).warnIfUnstored(router, written);
+  // A failed check must not fail `close`.
+  const check = (): typeof warning => (missesBackup() ? (warning = warnAfter(warning).catch(() => false)) : undefined);
+  router.onWritten = (version) => {
+    if (written === 0) {
+      lastChecks.set(router, check);
+      void check();
+    }
+    written = Math.max(written, version);
+  };
+  return router;
+}
+
 /** Ends the router's backups and schedules, and closes it when they have released their locks. */
 export function closeWithBackups(router: Router): Promise<void> {
-  const closing = loaded === undefined ? router.close() : loaded.close(router);
+  const close = (): Promise<void> => (loaded === undefined ? router.close() : loaded.close(router));
+  const closing = lastChecks.get(router)?.()?.then(close) ?? close();
   const first = streaming.get(router);
   return first === undefined ? closing : closing.finally(() => closeWithBackups(first));
 }

@@ -6,7 +6,7 @@ import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { flushStateOf, type FlushState } from '../wire/messages/backup-records.ts';
 import { addNames } from '../wire/messages/fields.ts';
-import { Tag } from '../wire/messages/messages.ts';
+import { Tag, type StatusIs } from '../wire/messages/messages.ts';
 import type { BackupStatus } from '../wire/messages/survey.ts';
 import { RawCluster } from './cluster.ts';
 
@@ -17,6 +17,8 @@ type Caller = (error?: Error) => void;
 const callersOf = new WeakMap<Router, Set<Caller>>();
 /** A node before 0.6.0 answers at once, with its status. */
 const pollMs = 200;
+/** `close` waits for `lacksBackup`. */
+const checkMs = 5_000;
 const committed = 'The writes are committed, but';
 const refusals = {
   absent: ['no-backup', 'the database has no continuous backup. Open it with the option backup.'],
@@ -48,6 +50,19 @@ export function flushBackup(router: Router, options: OperationOptions | undefine
     callers.add(end);
     if (!callersOf.has(router)) void serve(router, callers);
   });
+}
+
+/** Whether the database has a continuous backup that lacks this version, and is not running. */
+export async function lacksBackup(router: Router, version: number): Promise<boolean> {
+  const { calls } = new RawCluster(router, { timeoutMs: checkMs });
+  const ask = (names: { backup: true } | { flush: number }): Promise<StatusIs> =>
+    calls.askAny(0, (request) => addNames([Tag.status, request], names), Tag.statusIs);
+  // A user who may not read the status must wait for a flush instead.
+  const [, , answer] = await ask({ backup: true }).catch(() => ask({ flush: version }));
+  const { flush, backup } = answer as { flush?: FlushState; backup?: BackupStatus };
+  return (
+    (flush ?? flushStateOf(backup, version)) === 'waiting' && !backup?.records?.some(({ report }) => report?.isWriting)
+  );
 }
 
 /** The calls that arrive during one round share the next, so any number of them costs one request at a time. */

@@ -1,6 +1,6 @@
 /** `open`: one call for a database in a directory, in memory, or in a cluster. */
 import type { OpenBackupOptions } from '../backup/api-types.ts';
-import { backupApi, openWithBackup } from '../backup/calls.ts';
+import { backupApi, openWithBackup, watchWrites } from '../backup/calls.ts';
 import { encryptionOption } from '../config/key-source.ts';
 import { environmentOf, withNodes } from '../connection/connect-defaults.ts';
 import { Router } from '../connection/routing.ts';
@@ -162,7 +162,9 @@ async function databaseOf(
   backup: OpenBackupOptions | undefined,
   openRouter: (isFirst: boolean) => Promise<Router>,
 ): Promise<Database> {
-  return new Database(await (backup === undefined ? openRouter(true) : openWithBackup(backup, openRouter)));
+  return new Database(
+    await (backup === undefined ? openRouter(true).then(watchWrites) : openWithBackup(backup, openRouter)),
+  );
 }
 
 /** For a second router, whose end leaves the node running. */

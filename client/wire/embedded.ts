@@ -61,6 +61,8 @@ export interface Attachment {
   readonly time?: { skippedMs: number };
   /** Only with `isProtected`: whether the directory is also open for writing without that option. */
   readonly hasUnprotected?: () => boolean;
+  /** Whether the directory has been opened with a backup, and no such handle is open. */
+  readonly missesBackup?: () => boolean;
   /** The last handle of the process stops the node. Never rejects. */
   detach(): Promise<void>;
 }

@@ -42,7 +42,7 @@ import { dialDirectory, listenInDirectory } from './socket.ts';
 import { readSettings, storeSetting } from './stored-settings.ts';
 import { Supervisor, type Storage } from './supervisor.ts';
 import { lackOfRoomFor } from './table-room.ts';
-import { hasUnprotected, markUnprotected } from './unprotected.ts';
+import { markProtection } from './unprotected.ts';
 
 /** Each run begins a journal segment, and only a checkpoint removes them. Short programs that never call `close` take none. */
 const segmentsAtStartMax = 6;
@@ -77,8 +77,7 @@ export async function attach(options: AttachOptions): Promise<Attachment> {
     if (readOnly) return attachment;
     keys.checkEncrypted();
     warnOfBuildOutput(location);
-    if (options.isProtected !== true) return markUnprotected(attachment, directory);
-    return Object.assign(attachment, { hasUnprotected: () => hasUnprotected(directory) });
+    return markProtection(attachment, directory, options.isProtected === true);
   } catch (error) {
     await attachment.detach();
     throw error;

@@ -6,9 +6,12 @@ import { createServer } from 'node:http';
 import os from 'node:os';
 import path from 'node:path';
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest';
+import { RawCluster } from '../../../client/backup/cluster.ts';
 import { DiskFolder } from '../../../client/backup/disk-folder.ts';
 import { Catalog } from '../../../client/backup/stream/catalog.ts';
+import { reportLag } from '../../../client/backup/stream/feed.ts';
 import { open, type Database } from '../../../client/index.ts';
+import { routerOf } from '../../../client/router-of.ts';
 
 const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
 afterAll(() => fs.rmSync(directory, { recursive: true }));
@@ -103,6 +106,33 @@ it.each([true, false])(
     expect([await copy.get('a'), onNote.mock.calls.join().includes('not end cleanly')]).toEqual([1, outlives]);
   },
 );
+
+it('a handle without the option warns once if no backup stores its writes', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const [location, backup] = [at('forgotten'), { target: at('forgotten-series') }];
+  const write = (db) => db.add('a', 1).then(() => db.add('a', 1));
+  const warningsOf = async (work) => {
+    warn.mockClear();
+    const db = await opened(location);
+    await work(db).then(() => db.close());
+    return warn.mock.calls.filter(([text]) => text.includes('not in its continuous backup')).length;
+  };
+  expect(await warningsOf(write)).toBe(0);
+  let writer = await opened(location, { backup });
+  expect(await warningsOf((db) => write(db).then(() => writer.close()))).toBe(0);
+  expect(await warningsOf((db) => db.transaction((tx) => tx.getMany(['a', 'b'])))).toBe(0);
+  expect(await warningsOf(write)).toBe(1);
+  writer = await opened(location, { backup });
+  expect(
+    await warningsOf((db) =>
+      write(db)
+        .then(() => writer.close())
+        .then(() => write(db)),
+    ),
+  ).toBe(1);
+  expect(await warningsOf((db) => reportLag(new RawCluster(routerOf(db), {}), null).then(() => write(db)))).toBe(0);
+});
 
 it('a former owner warns if it passes over a visitor whose directory is still open', async () => {
   const backup = { target: at('visited-series'), onNote: vi.fn() };
