@@ -1,6 +1,6 @@
 /** Finds what limits an overloaded node, and who causes its load. What is admitted does not depend on it. */
 import type { Bottleneck, LoadSource, NodeLoad } from '../../client/wire/messages/load.ts';
-import type { PeerRecords } from '../membership/peer-records.ts';
+import type { Session } from '../../client/wire/transport/session.ts';
 import type { Admission } from './admission.ts';
 import { TableWaits, type Pages } from './table-waits.ts';
 
@@ -12,7 +12,7 @@ export interface LoadReportOptions {
   readonly tickIntervalMs: number;
   readonly flushes: { readonly sumMs: number; readonly count: number };
   readonly pages: Pages;
-  readonly records: PeerRecords;
+  readonly records: ReadonlyMap<string, { readonly session: Session | null; readonly usualRoundTripMs: number }>;
   readonly health: { isHealthy(id: string): boolean };
 }
 
@@ -61,7 +61,7 @@ export class LoadReport {
   /** A link may also have become longer, so the steady part of its round trip does not count. */
   get isLinkSaturated(): boolean {
     const { peer } = this.#bottleneck;
-    const session = peer === null ? null : this.#options.records.of(peer).session;
+    const session = peer === null ? null : this.#options.records.get(peer)!.session;
     return session !== null && session.roundTripMs - session.distance[0] > saturated.ms;
   }
 
