@@ -5,6 +5,8 @@ import { nthLeast } from '../../client/wire/transport/delay-estimate.ts';
 interface Slot {
   readonly sinceMs: number;
   leastMs: number;
+  /** Of the finite samples. */
+  longestMs: number;
   totalMs: number;
   count: number;
 }
@@ -16,28 +18,32 @@ export class VoteTimes {
   /** The median of the slots' means; 0 before the first vote. */
   usualMs = 0;
 
-  /** The usual time until the next vote is overdue, which may take as long; afterwards 0. */
-  currentMs(nowMs: number): number {
-    const ageMs = nowMs - (this.#slots.at(-1)?.sinceMs ?? 0);
-    return Number.isFinite(this.usualMs) && ageMs < knobs.votes.windowMs + this.usualMs ? this.usualMs : 0;
+  /** The slowest recent vote. It counts until the next one is overdue, which may take as long. */
+  longestMs(nowMs: number): number {
+    let ms = 0;
+    for (const { sinceMs, longestMs } of this.#slots)
+      if (nowMs - sinceMs < knobs.votes.windowMs + longestMs) ms = Math.max(ms, longestMs);
+    return ms;
   }
 
   add(tookMs: number, nowMs: number): void {
     const slots = this.#slots;
     const newest = slots.at(-1);
-    const askedAtMs = Number.isFinite(tookMs) ? nowMs - tookMs : nowMs;
+    const longestMs = Number.isFinite(tookMs) ? tookMs : 0;
     // Votes that have waited through the same pause share a slot.
     const isNeeded =
-      (slots.length < knobs.delays.samplesMin || this.#isOldestStale(nowMs)) && askedAtMs >= (newest?.sinceMs ?? 0);
+      (slots.length < knobs.delays.samplesMin || this.#isOldestStale(nowMs)) &&
+      nowMs - longestMs >= (newest?.sinceMs ?? 0);
     if (newest !== undefined && !isNeeded && nowMs - newest.sinceMs < knobs.votes.slotMs) {
       newest.leastMs = Math.min(newest.leastMs, tookMs);
+      newest.longestMs = Math.max(newest.longestMs, longestMs);
       newest.totalMs += tookMs;
       newest.count++;
       this.leastMs = Math.min(this.leastMs, tookMs);
       return;
     }
     while (slots.length >= knobs.delays.samplesMin && this.#isOldestStale(nowMs)) slots.shift();
-    slots.push({ sinceMs: nowMs, leastMs: tookMs, totalMs: tookMs, count: 1 });
+    slots.push({ sinceMs: nowMs, leastMs: tookMs, longestMs, totalMs: tookMs, count: 1 });
     if (slots.length >= knobs.delays.samplesMin) this.leastMs = Math.min(...slots.map(({ leastMs }) => leastMs));
     const means = slots.map(({ totalMs, count }) => totalMs / count);
     this.usualMs = nthLeast(means, Math.ceil(means.length / 2));

@@ -37,7 +37,7 @@ export class Timeouts {
     const { topology, records, nowMs, ownFlushMs } = this.#options;
     const { session, votes } = records.of(member);
     const queueMs = session === null ? Infinity : session.queueMs + (session.delays.get(member)?.[0] ?? 0);
-    return Math.max(votes.currentMs(nowMs()), member === topology.self ? ownFlushMs() : queueMs);
+    return Math.max(votes.longestMs(nowMs()), member === topology.self ? ownFlushMs() : queueMs);
   }
 }
 
