@@ -18,7 +18,7 @@ import { OperatorDecision } from './recovery/operator-decision.ts';
 import { Orphans } from './recovery/orphans.ts';
 import { Recovery } from './recovery/recovery.ts';
 import type { Ledger } from './replica/ledger.ts';
-import { Participant, type ParticipantStore } from './replica/participant.ts';
+import { Participant, type ParticipantOptions, type ParticipantStore } from './replica/participant.ts';
 import type { SpaceRules } from './space-rules.ts';
 import type { TraceRecorder } from './trace-recorder.ts';
 
@@ -39,6 +39,7 @@ export interface CommitCoreOptions
   extends CommitTiming, Pick<CoordinatorOptions, 'piggyback' | 'records' | 'paths' | 'flow' | 'timeouts' | 'levels'> {
   readonly topology: Topology;
   readonly store: ParticipantStore;
+  readonly waitsForVoteRows?: NonNullable<ParticipantOptions['waitsForVoteRows']>;
   readonly ledger: Ledger;
   readonly clock: HybridClock;
   readonly outbox: Outbox;

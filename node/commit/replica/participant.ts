@@ -55,6 +55,8 @@ export interface ParticipantOptions {
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
   readonly levels?: Level;
+  /** Returns false if the rows for a vote are in memory. Otherwise it calls `retry` later. */
+  readonly waitsForVoteRows?: (body: Uint8Array, retry: () => void) => boolean;
 }
 
 export class Participant {
@@ -72,6 +74,7 @@ export class Participant {
   readonly #trace: TraceRecorder | undefined;
   readonly #pacer: ParticipantOptions['pacer'];
   readonly #levels: Level | undefined;
+  readonly #waitsForVoteRows: ParticipantOptions['waitsForVoteRows'];
   /** By transaction, the bodies of the prepares that wait for room. An outcome may overtake its prepare. */
   readonly #waitingBodies = new Map<string, Uint8Array>();
   /** Acknowledgements of outcomes that wait for the journal, by the coordinator's incarnation. */
@@ -103,6 +106,7 @@ export class Participant {
     this.#trace = trace;
     this.#pacer = pacer;
     this.#levels = options.levels;
+    this.#waitsForVoteRows = options.waitsForVoteRows;
   }
 
   /** `told`: which losses of data the coordinator had told of when this arrived. */
@@ -169,14 +173,15 @@ export class Participant {
     const [, node, incarnation, number, , , , body] = message;
     const name = formatTxnId({ node, incarnation, number });
     this.#waitingBodies.set(name, body);
-    this.#store.whenNotFull(() =>
-      this.#during(() => {
-        this.#waitingBodies.delete(name);
-        // Its outcome may have been among what was turned away, and whoever sent that does not wait for us any more.
-        if (turnedAway === this.#turnedAway) this.onPrepare(from, message, told);
-        else this.#voteNo(from, { node, incarnation, number }, Vote.unable, 0);
-      }),
-    );
+    const resume = (): void => {
+      // The rows that were loaded at its arrival may have left memory since.
+      if (this.#waitsForVoteRows?.(body, resume) === true) return;
+      this.#waitingBodies.delete(name);
+      // Its outcome may have been among what was turned away, and whoever sent that does not wait for us any more.
+      if (turnedAway === this.#turnedAway) this.onPrepare(from, message, told);
+      else this.#voteNo(from, { node, incarnation, number }, Vote.unable, 0);
+    };
+    this.#store.whenNotFull(() => this.#during(resume));
   }
 
   onAccept(from: string, [, node, incarnation, number, round, proposer, decision]: Accept): void {
