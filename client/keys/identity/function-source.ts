@@ -14,7 +14,7 @@ const functionsMax = 300;
 const valuesMax = 1_000_000;
 
 /** The built-ins that can read fields without their names. */
-const enumerations = /^(?:Object|Reflect|JSON|URLSearchParams|util|querystring|native)\b/;
+const enumerations = /^(?:Object|Reflect|JSON|URLSearchParams|url|util|querystring|native|\.hasOwnProperty)\b/;
 
 const hashOf = (parts: unknown[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 12);
 const textOf = (value: unknown): string => `${typeof value} ${String(value)}`;

@@ -94,7 +94,10 @@ export class Syntax {
     // The wording of an error gives no row another entry, unless the code catches and reads it.
     if (node.type === 'ThrowStatement' && !this.#includesThrown) return void this.tokens.push(node.type);
     if (node.type === 'VariableDeclarator' && node.init) return this.#declaration(node.id, node.init, scope);
-    this.computesNames ||= node.type === 'ForInStatement' || ('computed' in node && node.computed);
+    this.computesNames ||=
+      node.type === 'ForInStatement' ||
+      ('computed' in node && node.computed) ||
+      ('operator' in node && node.operator === 'in');
     this.usesThis ||= node.type === 'ThisExpression' || node.type === 'Super';
     if (node.type === 'ThisExpression') this.tokens.push(`of ${this.#functions.indexOf(scope.get('arguments'))}`);
     const target =
