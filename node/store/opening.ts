@@ -21,7 +21,7 @@ import { isForgotten, nextIdentity, openingPuts, surveyFor } from './identity/ne
 import { MissedSince } from './missed-since.ts';
 import { NoticeRows } from './notice-rows.ts';
 import { OwnIdentity } from './identity/own-identity.ts';
-import { bookkeepingValue, ownerBounds, suffixOfOwnerKey } from './rows.ts';
+import { bookkeepingValue, dataKey, decodeRow, ownerBounds, suffixOfOwnerKey } from './rows.ts';
 import { levelOfSegments } from './segments/segments.ts';
 import { StoredPlacement } from './identity/stored-placement.ts';
 import { StoredView } from './identity/stored-view.ts';
@@ -120,9 +120,7 @@ export function openParts(
   past.newest = Math.max(past.newest, marks.newest);
   const notices = new NoticeRows(table, tableWriter, format);
   versions.newest.boundAll(Math.max(past.newestInTable, notices.newest));
-  // Neither bound covers the row of the view, and a damaged data row must not keep the store from opening.
-  const [viewPartition, viewLeaf] = [partitionOf(viewKey), versions.digests.leafOf(slotOf(viewKey))];
-  if (!versions.digests.isLeafEmpty(viewPartition, viewLeaf)) versions.newest.raise(viewPartition, viewLeaf, Infinity);
+  coverViewRow(versions, table, partitionOf(viewKey));
   const placement = new StoredPlacement({
     proposal,
     partitions: label.partitions,
@@ -175,4 +173,17 @@ export function putsOfOpening(opened: Opened, { runtime, label }: OpeningOptions
   if (lost !== null || syncState.count > 0) puts.push(syncState.put());
   if (opened.placement.isOpen) puts.push(openPlacementPut(identity.incarnation));
   return [...puts, ...opened.view.putsOfOpening()];
+}
+
+/** The view has neither history nor a notice, so its row is read for the bound on its leaf's versions. */
+function coverViewRow({ digests, newest }: Versions, table: InventoriedTable, partition: number): void {
+  const leaf = digests.leafOf(slotOf(viewKey));
+  if (digests.isLeafEmpty(partition, leaf)) return;
+  try {
+    const row = table.get(dataKey(partition, slotOf(viewKey), viewKey));
+    if (row !== undefined) newest.raise(partition, leaf, decodeRow(viewKey, row).version);
+  } catch {
+    // A damaged data row must not keep the store from opening. Its next reader reports it.
+    newest.raise(partition, leaf, Infinity);
+  }
 }

@@ -120,9 +120,7 @@ it('the bound after a restart covers a view that is newer than all other rows', 
   first.owner.commit('k0', 10, 'old');
   first.owner.commit(viewKey, 20, 'view');
   const { store } = open(closeStore(first));
-  expect(store.versions.newest.inLeaf(partitionOf(viewKey), store.tree.leafOf(slotOf(viewKey)))).toBeGreaterThanOrEqual(
-    20,
-  );
+  expect(store.versions.newest.inLeaf(partitionOf(viewKey), store.tree.leafOf(slotOf(viewKey)))).toBe(20);
 });
 
 describe('the recent rows of a leaf', () => {
