@@ -18,6 +18,7 @@ export interface ColdGateOptions {
   readonly store: Replica['store'];
   readonly ledger: Pick<Ledger, 'find' | 'parse'>;
   readonly gate: Pick<VoteGate, 'toldBy'>;
+  readonly waitingBody: (id: TxnId) => Uint8Array | null;
   /** `told`: the data losses that the sender had reported before the message. */
   readonly pass: (from: string, message: Message, incarnation: number, told: DataLosses) => void;
   readonly endSession: (peer: string, why: string) => void;
@@ -110,11 +111,12 @@ export class ColdGate {
     return ids.concat(body.readKeys, body.writeKeys);
   }
 
-  /** An outcome usually comes without the body, which the vote has kept. */
+  /** An outcome usually comes without the body, which the vote has kept, or a prepare that waits for room. */
   #bodyOf(message: Message): ParsedBody | null {
-    const { ledger } = this.#options;
-    const vote = message[0] === Tag.decide ? ledger.find(transactionOf(message) as TxnId) : undefined;
-    const bytes = vote?.state === 'prepared' ? vote.body : bodyOf(message);
+    const { ledger, waitingBody } = this.#options;
+    const id = message[0] === Tag.decide ? transactionOf(message) : null;
+    const vote = id && ledger.find(id);
+    const bytes = vote?.state === 'prepared' ? vote.body : (bodyOf(message) ?? (id && waitingBody(id)));
     return bytes === null ? null : ledger.parse(bytes);
   }
 

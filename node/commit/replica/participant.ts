@@ -115,7 +115,7 @@ export class Participant {
     const id: TxnId = { node, incarnation, number };
     if (this.#answerDecided(from, id)) return;
     if (this.#turnsAway()) return this.#voteNo(from, id, Vote.unable, 0);
-    // Taken in only while committed data has somewhere to go; the order of arrival is kept.
+    // Taken in only while committed data has somewhere to go.
     if (this.#store.full) return this.#prepareLater(from, message, told);
     this.#clock.observe(proposed);
     const known = this.#ledger.find(id);
@@ -166,6 +166,11 @@ export class Participant {
     const [, node, incarnation, number, , timestamp] = vote;
     this.#ledger.enter([Kind.accepted, node, incarnation, number, endorsedBallot.round, endorsedBallot.proposer, timestamp]);
     return addNames(vote, { accepted: true });
+  }
+
+  /** The body of a prepare that waits for room. An outcome that overtakes the prepare takes its writes from there. */
+  waitingBody(id: TxnId): Uint8Array | null {
+    return this.#waitingBodies.get(formatTxnId(id)) ?? null;
   }
 
   #prepareLater(from: string, message: Prepare, told: DataLosses | undefined): void {
@@ -233,7 +238,7 @@ export class Participant {
     if (known !== undefined && known.outcome !== UNDECIDED) {
       invariant(known.outcome === decision, 'decided twice', id, known.outcome, decision);
     } else {
-      const values = known?.body ?? body ?? (decision === ABORT ? null : this.#waitingBodies.get(formatTxnId(id)) ?? null);
+      const values = known?.body ?? body ?? (decision === ABORT ? null : this.waitingBody(id));
       if (values === null && decision !== ABORT) return this.#askForWrites(from, id);
       // With a vote the journal has the values already, in whatever segment: an undecided record is carried along.
       const journalled = known !== undefined && known.timestamp !== 0;

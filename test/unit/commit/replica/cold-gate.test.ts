@@ -11,7 +11,7 @@ const prepare = (number, body) => [Tag.prepare, 'n2', 1, number, 1, 10, 0, body]
 const decide = (number, body = null) => [Tag.decide, 'n2', 1, number, 10, body];
 
 /** Keys that begin with "cold" are on the disk. */
-function coldReplica() {
+function coldReplica(waitingBody = () => null) {
   const loads = [];
   const load = (_keys, done) => loads.push(() => done(1));
   const pages = new PageCache({
@@ -30,6 +30,7 @@ function coldReplica() {
     topology: { self: 'n1', keeps: () => true, partitionOf },
     store: { cold: new ColdReads(pages, head), head, versions: { holds: { isLoaded: true } } },
     ledger: { find: () => undefined, parse: (bytes) => parseBody(bytes, partitionOf) },
+    waitingBody,
     gate: { toldBy: () => state.told },
     pass: (_from, message, _incarnation, told) => (state.passed.push(message), state.toldAtVotes.push(told)),
     endSession: (peer) => state.ended.push(peer),
@@ -63,6 +64,14 @@ it.each([
   expect(passed).toEqual([]);
   finishLoads();
   expect(passed).toEqual(messages);
+});
+
+it('loads the rows for an outcome whose prepare waits for room', () => {
+  const { receive, passed, finishLoads } = coldReplica(() => bodyOf(['cold']));
+  receive(decide(1));
+  expect(passed).toEqual([]);
+  finishLoads();
+  expect(passed).toEqual([decide(1)]);
 });
 
 it('drops the messages of a session that has ended', () => {
