@@ -130,7 +130,7 @@ it.each([
   [true, (row) => JSON.stringify(row)],
   [true, (row) => row.user[row.user.name]],
   [true, (row) => row.user.name in row.user],
-  [true, (row) => row.user.hasOwnProperty(row.user.name)],
+  [true, (row) => ({}).hasOwnProperty.call(row.user, row.user.name)],
   [true, ({ user: { name, [name]: value } }) => value],
   [true, (row) => Reflect.get(row.user, row.user.name)],
   [true, (row) => String(new URLSearchParams(row.user))],
