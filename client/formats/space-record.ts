@@ -31,7 +31,7 @@ export interface RecordedIndex {
   readonly global?: boolean;
   readonly fingerprint: string;
   readonly source: SourceHashes;
-  /** The builds of its function (keys/identity/build.ts) that may write in this turn, and those of the previous turn. */
+  /** The builds of its function (keys/identity/build.ts) that may write in this turn; `former` has those that it has fenced. */
   readonly builds: readonly string[];
   readonly former?: readonly string[];
   /** The user has stated that these builds are the same, so they share their turns. */
