@@ -38,6 +38,7 @@ export class StepAside {
   readonly #stalledShares: number[] = Array<number>(knobs.stepAside.windows).fill(0);
   /** In the last window, whether or not load was the cause. */
   #hasPaused = false;
+  #longestPauseMs = 0;
   #nextTrialAtMs = 0;
   /** Of all links together: the total, and the rate in the last window. */
   #traffic = { bytes: 0, perMs: 0 };
@@ -101,6 +102,7 @@ export class StepAside {
     const bytes = this.#others.reduce((sum, { session }) => sum + session!.trafficBytes, 0);
     this.#traffic = { bytes, perMs: Math.max(1, Math.abs(bytes - this.#traffic.bytes) / (nowMs - sinceMs)) };
     this.#hasPaused = late >= knobs.stepAside.stalledShareMin;
+    this.#longestPauseMs = longestMs;
     // Its own work may have delayed the timers, or have used up its quota.
     const mayBeLoad = busy > Math.min(late, 1 - late) / 2;
     this.#stalledShares.shift();
@@ -131,21 +133,25 @@ export class StepAside {
 
   /** All replicas write the same data, so a disk is no reason to move calls. */
   #tryIfWeak(nowMs: number): void {
-    const { strain, busyLagMs } = this.#options.peers.distances;
+    const { strain } = this.#options.peers.distances;
     const { weakAfterMs, weakMs, busyLead, ratio } = knobs.stepAside;
     if (!this.#isOverloadedAlone) this.#nextTrialAtMs = Math.max(this.#nextTrialAtMs, nowMs + weakAfterMs);
     if (nowMs < this.#nextTrialAtMs) return;
     if (strain.busyPercent > busyLead + ratio * this.#busyPercentOfOthers) this.#stayAside('overloaded', nowMs, weakMs);
-    // To a busy process, all links look slow.
-    else if (busyLagMs === 0) this.#testLinkOfOthers(nowMs);
+    else this.#testLinkOfOthers(nowMs);
   }
 
   /** The links between the other nodes are idle, so only a test tells whether they would carry more. */
   #testLinkOfOthers(nowMs: number): void {
     const { peers, levels } = this.#options;
     const { testMs, ratio, holdMs } = knobs.stepAside;
+    const pauseMs = Math.max(this.#longestPauseMs, this.#window.longestMs);
+    // Passing the test means something only if this node's links fail it right now, and not because a process is late.
     const [one, other] = this.#others
-      .filter(({ session, usualRoundTripMs }) => isMuchSlower(session!.roundTripMs, usualRoundTripMs))
+      .filter(({ session, usualRoundTripMs }) => {
+        const queueMs = session!.lastRoundTripMs - usualRoundTripMs - 2 * (pauseMs + session!.peerLagMs);
+        return queueMs > testMs / ratio && isMuchSlower(session!.roundTripMs, usualRoundTripMs);
+      })
       .sort((a, b) => a.usualRoundTripMs - b.usualRoundTripMs)
       .map(({ session }) => session!);
     // One slow link may be the fault of its other end.
