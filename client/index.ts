@@ -74,6 +74,7 @@ export type { AddOptions, OperationResult } from './layers/calls/results.ts';
 export type { Schema } from './keys/schema.ts';
 export { featurePrefix, type Feature } from './keys/feature-keys.ts';
 export { PermanentError, queue, RetryLater, type Queue } from './layers/queue/queue.ts';
+export type { UnknownFieldOptions } from './layers/queue/unknown-fields.ts';
 export type { Queues } from './layers/queue/admin/admin.ts';
 export type { Batch, BatchOptions } from './layers/queue/worker/batches.ts';
 export type { DeadLetter } from './layers/queue/worker/dead-letters.ts';

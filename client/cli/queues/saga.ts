@@ -1,8 +1,8 @@
-/** `dtp saga`: lists unfinished sagas, aborts one, or skips its step. */
+/** `dtp saga`: lists unfinished sagas, shows a result, aborts a saga, or skips its step. */
 import type { Command } from 'commander';
 import type { Database, UnfinishedSaga } from '../../index.ts';
 import { checkName } from '../../layers/queue/queue.ts';
-import { stateKey, type SagaState } from '../../layers/saga/state.ts';
+import { resultKey, stateKey, type SagaResult, type SagaState } from '../../layers/saga/state.ts';
 import { withConnectionOptions, withDatabase } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { escapeControls } from '../../text/escape-controls.ts';
@@ -12,8 +12,12 @@ import { confirm, yesOption, type ConfirmOptions } from './confirm.ts';
 const head = ['saga', 'id', 'status', 'step', 'started', 'failures', 'last error', 'compensates because'];
 const rowsMax = 1_000;
 
-function rowOf({ saga, id, status, step, startedAt, failures, lastError, cause }: UnfinishedSaga): (string | number)[] {
-  const why = cause === null ? '' : `${cause.failedStep}: ${cause.error}`;
+const owedLines = (names: readonly string[] = []): string[] =>
+  names.length > 0 ? [`possibly owed undos: ${names.join(', ')}`] : [];
+
+function rowOf(unfinished: UnfinishedSaga): (string | number)[] {
+  const { saga, id, status, step, startedAt, failures, lastError, cause, possibleUndos } = unfinished;
+  const why = cause === null ? '' : [`${cause.failedStep}: ${cause.error}`, ...owedLines(possibleUndos)].join('; ');
   const cells = [saga, id, status, step, startedAt.toISOString(), failures, lastError ?? '', why];
   return cells.map((cell) => (typeof cell === 'string' ? escapeControls(cell) : cell));
 }
@@ -27,7 +31,17 @@ const help = `
 Examples:
   dtp saga --stuck
   dtp saga abort checkout order-17   compensate the finished steps
-  dtp saga skip checkout order-17    take the current action or compensation as done`;
+  dtp saga skip checkout order-17    take the current action or compensation as done
+  dtp saga result checkout order-17  how it ended, and which steps may still need an undo`;
+
+function linesOf(result: SagaResult): string[] {
+  if (result.status === 'completed') return ['completed'];
+  return [
+    `compensated because of ${result.failedStep}: ${result.error}`,
+    ...owedLines(result.possibleUndos),
+    ...(result.restored ? ['It was restored from a backup. Check what the original did.'] : []),
+  ];
+}
 
 async function operate(
   db: Database,
@@ -49,7 +63,8 @@ async function operate(
   await confirm(terminal, options, [
     `Saga ${name} ${id} is at ${current}.`,
     action === 'abort'
-      ? `Its finished steps will be compensated. So far: ${steps.slice(0, step).join(', ') || 'none'}.`
+      ? `Its finished steps will be compensated. So far: ${steps.slice(0, step).join(', ') || 'none'}. ` +
+        'The current step may have taken effect too. If it is not compensated, dtp saga result will name it.'
       : 'That will be taken as done, and will not run again.',
   ]);
   const isDone = await db.transaction(async (tx) => {
@@ -80,16 +95,26 @@ export function registerSaga(program: Command, terminal: Terminal, finish: (code
     for (const line of table(head, rows, { paint: terminal.paint })) terminal.out(line);
     if (count > rowsMax) terminal.note(`Showing ${rowsMax} of ${count} sagas; --json lists all.`);
   };
-  // Not subcommands, because "abort" or "skip" alone is the name of a saga.
+  const showResult = async (db: Database, name: string, id: string, options: Options): Promise<void> => {
+    const result = await db.get<SagaResult | undefined>(resultKey(checkName('saga', name), checkName('id', id)));
+    if (result === undefined) {
+      terminal.note(
+        escapeControls(`Saga ${name} ${id} has no result. It is unfinished or unknown, or its result has expired.`),
+      );
+      finish(exitCodes.absent);
+    } else if (options.json === true) terminal.out(machineReadable(result));
+    else for (const line of linesOf(result)) terminal.out(escapeControls(line));
+  };
+  // Not subcommands, because "abort", "skip" or "result" alone is the name of a saga.
   const command = program
     .command('saga')
     .summary('list unfinished sagas, abort one, or skip its step')
     .description(
       'List unfinished sagas, stuck ones first. A saga is stuck if a compensation keeps failing, or no worker can run its step.',
     )
-    .usage('[options] [name] | abort <saga> <id> | skip <saga> <id>')
+    .usage('[options] [name] | abort <saga> <id> | skip <saga> <id> | result <saga> <id>')
     .argument('[name]', 'only sagas of this name; needs only the permission for it')
-    .argument('[saga]', 'after abort or skip: the name of the saga')
+    .argument('[saga]', 'after abort, skip or result: the name of the saga')
     .argument('[id]', 'and its id')
     .option('--stuck', 'only stuck sagas')
     .option('--reason <text>', 'for abort: the error in the result')
@@ -99,8 +124,10 @@ export function registerSaga(program: Command, terminal: Terminal, finish: (code
     const [[first, name, id], options] = [command.args, command.opts<Options>()];
     if ((name ?? options.yes ?? options.reason) === undefined)
       return withDatabase(options, (db) => list(db, first, options));
+    if (first === 'result' && name !== undefined && id !== undefined)
+      return withDatabase(options, (db) => showResult(db, name, id, options));
     if ((first !== 'abort' && first !== 'skip') || name === undefined || id === undefined)
-      throw new InputError('Give one name, or abort or skip with the name and the id of a saga.', 'usage');
+      throw new InputError('Give one name, or result, abort or skip with the name and the id of a saga.', 'usage');
     return withDatabase(options, (db) => operate(db, [first, name, id], options, terminal));
   });
 }

@@ -1,9 +1,11 @@
 /** The description of a queue: its name, and the type of its messages. It needs no connection. */
+import type { Router } from '../../connection/routing.ts';
 import { Validator, type Schema } from '../../keys/schema.ts';
 import { checkRange, invalid, refuseUnknown } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { sameInAllCopies } from '../../wire/same-class.ts';
 import { decodeValue, encodeValue } from '../../wire/values/values.ts';
+import { checkFields, unknownFieldsOf, type UnknownFieldOptions } from './unknown-fields.ts';
 
 /** Exists only in types. */
 declare const carried: unique symbol;
@@ -19,6 +21,8 @@ export interface QueueName {
 export interface Queue<Message = unknown, Input = Message> extends QueueName {
   /** @internal */
   readonly validator: Validator | undefined;
+  /** @internal */
+  readonly unknownFields?: UnknownFieldOptions['unknownFields'];
   readonly [carried]?: { readonly message: Message; readonly input: Input };
 }
 
@@ -37,10 +41,20 @@ const timerMsMax = 2 ** 31 - 1;
  * await db.transaction((tx) => tx.enqueue(mails, { to: 'alice@example.com' }));
  */
 export function queue<Message>(name: string): Queue<Message>;
-export function queue<Input, Output>(name: string, schema: Schema<Input, Output>): Queue<Output, Input>;
-export function queue(name: string, schema?: Schema): Queue {
+export function queue<Input, Output>(
+  name: string,
+  schema: Schema<Input, Output>,
+  options?: UnknownFieldOptions,
+): Queue<Output, Input>;
+export function queue(name: string, schema?: Schema, options: UnknownFieldOptions = {}): Queue {
+  refuseUnknown(options, { unknownFields: true }, 'the options of queue');
   checkName('name', name);
-  return { feature: 'queue', name, validator: schema === undefined ? undefined : new Validator(name, schema) };
+  return {
+    feature: 'queue',
+    name,
+    validator: schema === undefined ? undefined : new Validator(name, schema),
+    ...unknownFieldsOf(options),
+  };
 }
 
 /** Thrown by a handler or a saga's action when another attempt cannot help. */
@@ -117,10 +131,15 @@ export function encodeMessage({ name, validator }: Queue<unknown, unknown>, mess
 }
 
 export function decodeMessage<Message>(
-  { name, validator }: Queue<Message, unknown>,
+  router: Router,
+  definition: Queue<Message, unknown>,
   id: string,
   body: Uint8Array,
 ): Message {
-  const stored = decodeValue(body);
-  return (validator === undefined ? stored : validator.read([name, id], stored)) as Message;
+  const { feature, name, validator } = definition;
+  if (validator === undefined) return decodeValue(body) as Message;
+  const output = validator.read([name, id], decodeValue(body));
+  const subject = feature === 'saga' ? `the input of saga ${name} ${id}` : `message ${id} of queue ${name}`;
+  checkFields(router, definition, { subject, stored: body, output });
+  return output as Message;
 }

@@ -60,7 +60,7 @@ export function abortSaga(target: Target, options: AbortSagaOptions = {}): Promi
     const found = await new Locator(db, keys, state.job).find(tx);
     // A step that waits for its next attempt is due at once.
     if (found?.value.dueAt !== undefined && (await beginEdit(tx, keys, found)) === undefined) {
-      const envelope = { ...found.value };
+      const envelope = { ...found.value, wasDeferred: true as const };
       delete envelope.dueAt;
       tx.delete(keys.at(found.address, state.job));
       putInLane(tx, routerOf(db), keys, envelope);

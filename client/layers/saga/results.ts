@@ -6,7 +6,7 @@ import type { Handle } from '../handle.ts';
 import { limited } from '../queue/limited.ts';
 import { checkName } from '../queue/queue.ts';
 import { namesOf } from '../queue/rows/rows.ts';
-import { abortOf, isStuck, resultKey, sagaKeys, stateKey } from './state.ts';
+import { abortOf, isStuck, possibleUndosField, resultKey, sagaKeys, stateKey } from './state.ts';
 import type { SagaOutline, SagaResult, SagaState } from './state.ts';
 
 export type SagaResultOptions = ResultOptions;
@@ -28,6 +28,8 @@ export interface UnfinishedSaga {
   readonly lastError: string | null;
   /** Why the saga compensates. */
   readonly cause: { readonly failedStep: string; readonly error: string } | null;
+  /** The steps that may have taken effect, and that the compensation leaves out. Absent if there are none. */
+  readonly possibleUndos?: readonly string[];
 }
 
 const nameOf = (saga: SagaOutline | string): string => checkName('saga', typeof saga === 'string' ? saga : saga?.name);
@@ -58,7 +60,17 @@ export async function* unfinishedSagas(
       const { startedAt, failures, lastError, cause = abortOf(value) ?? null } = value;
       const status = isStuck(value) ? 'stuck' : cause === null ? 'running' : 'compensating';
       const step = value.steps[value.step] as string;
-      yield { saga: name, id: key[1] as string, status, step, startedAt, failures, lastError, cause };
+      yield {
+        saga: name,
+        id: key[1] as string,
+        status,
+        step,
+        startedAt,
+        failures,
+        lastError,
+        cause,
+        ...possibleUndosField(value),
+      };
     }
   }
 }

@@ -9,18 +9,27 @@ import type { Handle } from '../handle.ts';
 import { isTransient } from '../queue/worker/consumer.ts';
 import { applyEdits } from '../queue/producer/edits.ts';
 import { errorText } from '../queue/error-text.ts';
-import { isExhausted, type FailurePolicy } from '../queue/worker/failures.ts';
+import { isExhausted, type Failure, type FailurePolicy } from '../queue/worker/failures.ts';
 import type { Job, JobRun, Unsuccessful } from '../queue/worker/job.ts';
 import { setOrigin } from '../queue/rows/origin.ts';
 import { isA } from '../queue/worker/outage.ts';
 import { RetryLater } from '../queue/queue.ts';
-import { attemptsOf } from '../queue/rows/rows.ts';
+import { attemptsOf, type Envelope } from '../queue/rows/rows.ts';
 import { workOptionNames, type SchemaWorkOptions, type Worker } from '../queue/worker/work-options.ts';
 import { QueueWorker } from '../queue/worker/worker.ts';
 import type { Transaction } from '../transaction.ts';
 import { completedInput } from './input.ts';
 import type { Saga, SagaStep, StepContext } from './saga.ts';
-import { abortOf, checkSaga, queueOf, resultKey, stateKey, type SagaResult, type SagaState } from './state.ts';
+import {
+  abortOf,
+  checkSaga,
+  possibleUndosField,
+  queueOf,
+  resultKey,
+  stateKey,
+  type SagaResult,
+  type SagaState,
+} from './state.ts';
 
 type AnySaga = Saga<unknown, unknown>;
 /** The results of actions that have succeeded in this worker and are not yet known to be stored, by job. */
@@ -54,9 +63,21 @@ async function checkedForAbort(run: JobRun<string>, key: Key, outcome: Unsuccess
   return { kind: 'failed', error: new Error(state.aborted, { cause: outcome.error }) };
 }
 
-/** The step whose compensation comes first if the current action has not succeeded. */
-const firstToCompensate = (step: SagaStep<unknown>, state: SagaState): number =>
-  step.compensateOnFailure === true ? state.step : state.step - 1;
+/** Whether the job has had an attempt before its current one. */
+const wasTried = ({ dueAt, wasDeferred, wasInterrupted, lostLeases }: Envelope): boolean =>
+  (dueAt ?? wasDeferred ?? wasInterrupted ?? lostLeases) !== undefined;
+
+/** A `PermanentError` proves only that its own attempt has had no effect. */
+const isRefused = ({ kind, envelope }: Failure): boolean =>
+  kind === 'final' && envelope.errors?.length === 1 && !wasTried(envelope);
+
+/** The state from which the saga compensates if its current action has no result. */
+function givenUp(step: SagaStep<unknown>, state: SagaState, mayHaveEffect: boolean): SagaState {
+  if (step.compensateOnFailure === true) return state;
+  // For a restored saga, `store` names this step together with the later ones.
+  const isNamed = mayHaveEffect && step.compensate !== undefined && state.wasRestored !== true;
+  return { ...state, step: state.step - 1, ...(isNamed && { possibleUndos: [step.name] }) };
+}
 
 function currentStep(saga: AnySaga, { steps, step }: SagaState): SagaStep<unknown> | undefined {
   return saga.steps.find(({ name }) => name === steps[step]);
@@ -67,11 +88,13 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   const sagaId = job.message;
   const earlier = unstored.get(job.id);
   run.subject = sagaId;
+  run.forRetry.wasDeferred = true;
   run.postponeOnError();
   const key = stateKey(saga.name, sagaId);
   const { value: state, version = 0 } = (await run.consumer.db.entry<SagaState>(key)) ?? {};
   // A worker that lost its claim during a pause must not run a later step.
   if (state?.job !== job.id) return;
+  const { envelope } = run.claim;
   const name = state.steps[state.step] as string;
   const id = `${saga.name}/${sagaId}/${name}`;
   const idempotencyKey = idempotencyKeyOf(id, state);
@@ -87,7 +110,7 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
         tx.deleteVersion(key, version);
         tx.set(key, state);
       }
-      setOrigin(tx, origin);
+      setOrigin(tx, origin, state.wasRestored);
       const result = await fn(tx);
       await applyEdits(tx);
       const cause = isAction ? abortOf((await tx.get<SagaState | undefined>(key)) ?? state) : undefined;
@@ -110,10 +133,12 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   const step = currentStep(saga, state);
   if (step === undefined) throw new Error(`This version of saga ${saga.name} has no step ${name}.`);
   const cause = isAction ? abortOf(state) : undefined;
-  const { lostLeases, wasInterrupted } = run.claim.envelope;
+  const { lostLeases, wasInterrupted, errors } = envelope;
   // An interrupted action may have taken effect. It runs again, so that its outcome is known.
   if (cause !== undefined && lostLeases === undefined && wasInterrupted !== true)
-    return job.done((tx) => store(tx, saga, sagaId, { ...state, step: firstToCompensate(step, state), cause }));
+    return job.done((tx) =>
+      store(tx, saga, sagaId, givenUp(step, { ...state, cause }, errors !== undefined || wasTried(envelope))),
+    );
   const input = run.decode(saga, sagaId, state.input);
   const completed = completedInput(saga, state.input, input);
   if (completed !== undefined) {
@@ -135,7 +160,9 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   };
   job.signal.throwIfAborted();
   const outcome = await run.outcomeOf(async () => {
-    const result = await run.withOrigin(origin, () => (isAction ? step.action(context) : step.compensate?.(context)));
+    const result = await run.withOrigin(origin, state.wasRestored, () =>
+      isAction ? step.action(context) : step.compensate?.(context),
+    );
     return completion ?? result;
   });
   if (outcome.kind !== 'succeeded') return run.endWith(await checkedForAbort(run, key, outcome));
@@ -202,7 +229,10 @@ function store(tx: Transaction, saga: AnySaga, id: string, state: SagaState): vo
       lastError: null,
     });
   }
-  const doubts = possibleUndos && { restored: true as const, ...(possibleUndos.length > 0 && { possibleUndos }) };
+  const doubts = {
+    ...(state.wasRestored && { restored: true as const }),
+    ...(possibleUndos && possibleUndosField({ possibleUndos })),
+  };
   const result: SagaResult =
     cause === undefined ? { status: 'completed', results } : { status: 'compensated', ...cause, ...doubts };
   tx.delete(stateKey(saga.name, id));
@@ -223,7 +253,7 @@ function policyOf(saga: AnySaga): FailurePolicy {
       !Object.hasOwn(state.results, state.steps[state.step] as string);
     if (state.cause === undefined && step !== undefined && mustCompensate) {
       const cause = abortOf(state) ?? { failedStep: step.name, error: error.message };
-      store(tx, saga, id, { ...state, step: firstToCompensate(step, state), cause });
+      store(tx, saga, id, givenUp(step, { ...state, cause }, !isRefused(failure)));
       return 'drop';
     }
     const failures = attemptsOf({ ...envelope, outages: 0 }) + (envelope.postponements ?? 0);

@@ -2,6 +2,7 @@
 import { Validator, type Schema } from '../../keys/schema.ts';
 import { checkRange, flagOf, invalid, refuseUnknown, type TransactionOptions } from '../../options.ts';
 import { checkName, limitOf, yearMs } from '../queue/queue.ts';
+import { unknownFieldsOf, type UnknownFieldOptions } from '../queue/unknown-fields.ts';
 import type { Transaction } from '../transaction.ts';
 import type { SagaOutline } from './state.ts';
 
@@ -39,7 +40,7 @@ export interface SagaStep<Input> {
   readonly compensateOnFailure?: boolean | undefined;
 }
 
-export interface SagaOptions<Input, Output> {
+export interface SagaOptions<Input, Output> extends UnknownFieldOptions {
   /** Validates the input. */
   schema?: Schema<Input, Output> | undefined;
   /** How long the result of a finished saga is kept. By default seven days. */
@@ -69,7 +70,7 @@ export function saga<Output, Input = Output>(
   options: SagaOptions<Input, Output> = {},
 ): Saga<Output, Input> {
   checkName('name', name);
-  refuseUnknown(options, { schema: true, keepResultMs: true }, 'the options of saga');
+  refuseUnknown(options, { schema: true, keepResultMs: true, unknownFields: true }, 'the options of saga');
   if (!(steps?.length >= 1 && steps.length <= stepsMax))
     throw invalid('steps', `an array of 1 to ${stepsMax} steps`, steps);
   const names = new Set<string>(['__proto__']);
@@ -88,6 +89,7 @@ export function saga<Output, Input = Output>(
     name,
     steps: [...steps],
     validator: options.schema === undefined ? undefined : new Validator(name, options.schema),
+    ...unknownFieldsOf(options),
     keepResultMs: checkRange('keepResultMs', options.keepResultMs ?? 7 * 86_400_000, 1_000, 10 * yearMs),
   };
 }

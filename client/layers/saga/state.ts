@@ -6,7 +6,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
 import { editsOf } from '../queue/producer/edits.ts';
 import { enqueue } from '../queue/producer/enqueue.ts';
-import { handlerOriginOf } from '../queue/rows/handler-origin.ts';
+import { handlerOriginOf, restoreMarkOf } from '../queue/rows/handler-origin.ts';
 import { originOfStart, subjectOf } from '../queue/rows/origin.ts';
 import { checkName, encodeMessage, type Queue } from '../queue/queue.ts';
 import { nextSerial, QueueKeys, shardOf } from '../queue/rows/rows.ts';
@@ -46,9 +46,9 @@ export interface SagaState {
   readonly aborted?: string | undefined;
   /** Equals `job` if the current compensation is to be taken as done. */
   readonly skippedJob?: string;
-  /** It comes from a backup, and the original may have taken further steps. */
+  /** It or what started it comes from a backup, and the original may have taken further steps. */
   readonly wasRestored?: true;
-  /** With `wasRestored`: the steps that the compensation leaves out. */
+  /** The steps that may have taken effect, and that the compensation leaves out. */
   readonly possibleUndos?: readonly string[];
 }
 
@@ -60,7 +60,7 @@ export type SagaResult =
       readonly error: string;
       /** Set if the saga was restored from a backup. */
       readonly restored?: true;
-      /** The steps that the original may have taken, and whose compensations have not run. Absent if there are none. */
+      /** The steps that may have taken effect, and whose compensations have not run. Absent if there are none. */
       readonly possibleUndos?: readonly string[];
     };
 
@@ -74,6 +74,10 @@ export const isStuck = ({ failures, cause, job, unlimitedJob }: SagaState): bool
 /** The cause of the compensation, if the saga was aborted at its current step. */
 export const abortOf = ({ aborted, steps, step }: SagaState): SagaState['cause'] =>
   aborted === undefined ? undefined : { failedStep: steps[step] as string, error: aborted };
+
+type Doubts = Pick<SagaState, 'possibleUndos'>;
+export const possibleUndosField = ({ possibleUndos = [] }: Doubts): Doubts =>
+  possibleUndos.length > 0 ? { possibleUndos } : {};
 
 export const sagaKeys = (name: string): QueueKeys => new QueueKeys({ feature: 'saga', name });
 export const stateKey = (name: string, id: string): readonly KeyPart[] => [
@@ -118,6 +122,7 @@ export function startSaga(
     results: {},
     failures: 0,
     lastError: null,
+    ...restoreMarkOf(tx),
   };
   const start = (within: Transaction, serial = state.serial): void => {
     within.set(stateKey(name, id), { ...state, serial, job: enqueue(within, db, queueOf(name), id) });

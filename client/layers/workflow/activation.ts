@@ -7,7 +7,7 @@ import { leaseLost } from '../queue/worker/lease.ts';
 import type { Transaction } from '../transaction.ts';
 import { endRun, restoredField, storedNamesMax } from './ending.ts';
 import { Superseded, withOpen, type Log } from './log.ts';
-import type { Outcome, Pending, Replay } from './replay.ts';
+import { isLostWait, type Outcome, type Pending, type Replay } from './replay.ts';
 import { nameFields, type Run } from './rows.ts';
 import type { Slots } from './slots.ts';
 import { isCancelled, longestRetryMs, StepAttempt, type StepSettings } from './steps.ts';
@@ -28,8 +28,6 @@ export interface Host {
   readonly warnings: Set<string>;
   /** Resolves when the queue's settings name the priority of wake-ups. */
   registration?: Promise<void>;
-  /** A run has called `wf.cleanup` in this worker. */
-  usesCleanup?: true;
   isStopping: boolean;
 }
 
@@ -40,17 +38,17 @@ const refreshMs = 1_000;
 /** A failed run makes at most this many further attempts at a step whose outcome it does not know. */
 const settlingAttemptsMax = 10;
 
-const warningsMax = 20;
 const skippedCleanupText =
   'a run has ended while another branch was unfinished, so any wf.cleanup that follows in that branch was skipped. ' +
-  'Set the option stopBranches to true to run it, or to false if no such branch needs it.';
+  'To run it, use wf.race or set the option stopBranches to true. Set it to false if no such branch needs it.';
 const caughtCancellationText =
   'a cancelled run goes on, because its function caught the cancellation. ' +
   "Set the option cancellation to 'lasting' to undo such runs, or to 'once' if they may continue.";
 
-export function warn({ definition, warnings }: Host, { router }: Consumer, text: string): void {
-  if (warnings.has(text) || warnings.size >= warningsMax) return;
-  warnings.add(text);
+/** A worker warns once of each topic. */
+export function warn({ definition, warnings }: Host, { router }: Consumer, text: string, topic = text): void {
+  if (warnings.has(topic)) return;
+  warnings.add(topic);
   router.environment.warn?.(`Workflow ${definition.name}: ${text}`);
 }
 
@@ -129,7 +127,7 @@ export class Activation {
     // Waits end with the function, unless their branches may clean up. Steps do not, because one may have taken effect.
     const keepsWaits = outcome === undefined || isStopped || this.#host.definition.stopBranches === true;
     const open = [...pending.values()].filter(
-      ({ fn, child, isProtected }) => keepsWaits || isProtected === true || (fn ?? child) !== undefined,
+      (step) => keepsWaits || step.isProtected === true || (step.fn ?? step.child) !== undefined || isLostWait(step),
     );
     log.isDraining = outcome?.kind === 'bug' || log.awaitsBranch || (this.#host.isStopping && open.length > 0);
     if (outcome?.kind === 'bug') return this.#drain(outcome.thrown);
@@ -158,8 +156,7 @@ export class Activation {
   /** Only a rejection would show whether this branch has a cleanup, but it would also run the branch's `catch` blocks. */
   #warnOfSkippedCleanup(): void {
     const host = this.#host;
-    if (host.definition.stopBranches === undefined && host.usesCleanup === true)
-      warn(host, this.#log.consumer, skippedCleanupText);
+    if (host.definition.stopBranches === undefined) warn(host, this.#log.consumer, skippedCleanupText);
   }
 
   /** Throws `reason` once no step is running. */
@@ -168,9 +165,10 @@ export class Activation {
     return this.#log.run.handover === undefined ? this.#log.commit(null, () => ({})) : this.#wakeup.wait();
   }
 
-  /** Whether the run's cancellation or failure ends the step now. */
+  /** Whether the run's cancellation or failure, or a lost race, ends the step now. */
   #isUnwanted(step: Pending): boolean {
     const { outcome, isStopped } = this.#replay;
+    if (isLostWait(step)) return true;
     if (this.#running.has(step) || this.#replay.isCleanup(step)) return false;
     // Such a wait is open only with `stopBranches`.
     if (outcome !== undefined && !isStopped && (step.fn ?? step.child) === undefined) return true;
@@ -326,12 +324,14 @@ export async function finish(
       rows,
       run,
       { status: 'compensated', error: outcome.error, ...owed, ...restoredField(run) },
-      outcome.code,
+      codeField(outcome),
     );
   }
   if (outcome.kind === 'completed') {
     const result = decodeValue(outcome.value);
-    return endRun(tx, rows, run, { status: 'completed', result, ...(run.cancel && { cancelled: true }) });
+    // The undos of a completed child never run.
+    const forParent = replay?.hasEffects === true ? { isUnsettled: true } : {};
+    return endRun(tx, rows, run, { status: 'completed', result, ...(run.cancel && { cancelled: true }) }, forParent);
   }
   const next = { ...run, version: definition.version, round: run.round + 1, length: 0, open: {}, crashedAt: undefined };
   tx.set(rows.input(next), outcome.value);

@@ -297,7 +297,7 @@ export class Workflows {
         const tooNew = versionError(workflow, run);
         if (tooNew !== undefined) throw tooNew;
         const replay = new Replay(rows);
-        await replay.start(workflow, run, argumentOf(workflow, rows.id, run, input).value, log);
+        await replay.start(workflow, run, argumentOf(workflow, rows, run, input).value, log);
         if (replay.outcome?.kind === 'bug') throw replay.outcome.thrown;
       } catch (error) {
         stuck.push({ id: rows.id, version, error: errorText(error) });

@@ -5,6 +5,7 @@ import { timeMax } from '../queue/rows/rows.ts';
 import { yearMs, checkName, limitOf } from '../queue/queue.ts';
 import { checkChannel, encodeInput, outlineOf, type Named } from './requests.ts';
 import { runLimits, type StepName } from './rows.ts';
+import { currentBranch, inBranch } from './scope.ts';
 import type { ChildOptions, ReceiveOptions, StepOptions, Workflow, WorkflowContext } from './workflow.ts';
 
 type Options = Omit<StepOptions<never, never>, 'undo'> & {
@@ -72,6 +73,24 @@ function callOf(name: string, workflow: Named, input: unknown, options: ChildOpt
   };
 }
 
+function race(functions: readonly (() => unknown)[]): Promise<never> {
+  const given: unknown = functions;
+  if (!Array.isArray(given) || given.length === 0 || given.some((fn) => typeof fn !== 'function'))
+    throw invalid('the argument of race', 'an array of functions, such as [() => wf.receive(channel)],', given);
+  const branches = functions.map((fn) => ({ fn, parent: currentBranch(), hasLost: false }));
+  const results = branches.map(async (branch) => {
+    try {
+      return (await inBranch(branch, branch.fn)) as never;
+    } finally {
+      if (!branch.hasLost) for (const each of branches) each.hasLost = each !== branch;
+    }
+  });
+  const first = Promise.race(results);
+  // The function may await it later, or never.
+  first.catch(() => {});
+  return first;
+}
+
 export function contextOf(definition: Workflow, id: string, version: number, requests: Requests): WorkflowContext {
   const guarded =
     <Arguments extends unknown[]>(method: (...given: Arguments) => Promise<never>) =>
@@ -100,6 +119,7 @@ export function contextOf(definition: Workflow, id: string, version: number, req
       if (typeof fn !== 'function') throw invalid('the argument of cleanup', 'a function', fn);
       return requests.cleanup(fn);
     }),
+    race: guarded(race),
     sleep: guarded((name: string, until: number | Date) => {
       const request = { kind: 'sleep', name: named(name) } as const;
       const runAt = (until as Date | undefined)?.getTime?.();

@@ -26,13 +26,13 @@ export const storedNamesMax = 1_000;
 
 export const restoredField = ({ wasRestored }: Run): { restored?: true } => (wasRestored ? { restored: true } : {});
 
-/** Returns the run's last row, which the caller writes. `code` is for the parent. */
+/** Returns the run's last row, which the caller writes. */
 export async function endRun(
   tx: Transaction,
   rows: RunRows,
   run: Run,
   result: StoredResult,
-  code?: string,
+  forParent: Pick<SignalRow, 'code' | 'isUnsettled'>,
 ): Promise<Run> {
   assert(run.endMs === undefined, 'a run ends twice');
   const { keepResultMs = defaultKeepResultMs } = run;
@@ -47,14 +47,11 @@ export async function endRun(
     const ending =
       result.status === 'completed'
         ? { value: encodeValue(result.result) }
-        : {
-            error: result.error,
-            ...(code !== undefined && { code }),
-            ...(leavesEffects(result) && { isUnsettled: true }),
-          };
+        : { error: result.error, ...(leavesEffects(result) && { isUnsettled: true }) };
     // A terminated parent ends before its children, and another run may have its id by now.
     const isAwaited = Object.values(parent?.open ?? {}).some(({ child }) => child?.id === rows.id);
-    if (parent !== undefined && isAwaited) addSignal(tx, parentRows, parent, run.parent.channel, ending);
+    if (parent !== undefined && isAwaited)
+      addSignal(tx, parentRows, parent, run.parent.channel, { ...ending, ...forParent });
   }
   return { ...run, turn: null, open: {}, waiting: undefined, parked: undefined, endMs: Math.round(clock.calendarMs) };
 }
@@ -115,7 +112,9 @@ async function endedCalls(db: Handle<unknown>, rows: RunRows, run: Run): Promise
     const step = byChannel.get(channel);
     const ending = step && (await db.get<SignalRow | undefined>(rows.signal(run, number)));
     if (step === undefined || ending === undefined) return [];
-    return [ending.error === undefined ? step : { ...step, hasUndo: false, isUnsettled: ending.isUnsettled === true }];
+    return [
+      { ...step, ...(ending.error !== undefined && { hasUndo: false }), isUnsettled: ending.isUnsettled === true },
+    ];
   });
   return (await Promise.all(calls)).flat();
 }
@@ -129,9 +128,10 @@ function reportOf(log: readonly Ended[], open: readonly OpenStep[]): Termination
     .filter(({ kind, isUndo, hasUndo }) => (kind === 'step' || kind === 'call') && !isUndo && hasUndo !== false)
     .map(({ name }) => name);
   for (const { kind, name, isUndo, hasUndo, error, isUnsettled } of [...log].reverse()) {
-    if (isUnsettled === true) possibleUndos.push(name);
+    const mayStand = isUnsettled === true && hasUndo !== true;
+    if (mayStand) possibleUndos.push(name);
     const undo = labelOf({ kind, name, isUndo: true });
-    if (isUndo || isUnsettled === true || hasUndo === false || finished.has(undo)) continue;
+    if (isUndo || mayStand || hasUndo === false || finished.has(undo)) continue;
     if (hasUndo === true || failing.has(undo)) owedUndos.push(name);
     else if (kind === 'step' || ((kind === 'transaction' || kind === 'call') && error === undefined))
       possibleUndos.push(name);
@@ -157,7 +157,7 @@ async function terminate(tx: Transaction, rows: RunRows, run: Run, report: Termi
   rows.deleteTimer(tx, run);
   // A running step may have used its id.
   rows.rememberId(tx, run);
-  rows.write(tx, run, await endRun(tx, rows, run, result, 'terminated'));
+  rows.write(tx, run, await endRun(tx, rows, run, result, { code: 'terminated' }));
 }
 
 export async function cancelChildren(tx: Transaction, parent: RunRows, children: readonly RunName[]): Promise<void> {

@@ -1,6 +1,7 @@
 /** The argument of a run's function. A schema can add a random default, or change in a deployment, so it is applied only once. */
 import { isDeepStrictEqual } from 'node:util';
 import { decodeValue } from '../../wire/values/values.ts';
+import { checkFields } from '../queue/unknown-fields.ts';
 import { encodeLimited, type Reader, type Run, type RunRows } from './rows.ts';
 import type { Workflow } from './workflow.ts';
 
@@ -21,12 +22,22 @@ export const readInput = (db: Reader, rows: RunRows, run: Run): Promise<Uint8Arr
   db.get<Uint8Array | undefined>(rows.input(run, rowOf(run)));
 
 /** `stored` is the result of `readInput`. Throws if the schema refuses it. */
-export function argumentOf({ schemas }: Workflow, id: string, run: Run, stored: Uint8Array | undefined): Argument {
+export function argumentOf(
+  definition: Workflow,
+  { id, router }: RunRows,
+  run: Run,
+  stored: Uint8Array | undefined,
+): Argument {
   if (stored === undefined) throw missingRows();
-  const { input: validator } = schemas;
+  const { input: validator } = definition.schemas;
   if (validator === undefined || rowOf(run) !== undefined)
     return { value: decodeValue(stored), row: rowOf(run) ?? 'input' };
   const value = validator.read(id, decodeValue(stored));
+  checkFields(router, definition, {
+    subject: `the input of run ${id} of workflow ${definition.name}`,
+    stored,
+    output: value,
+  });
   const bytes = unlessThrown(() => encodeLimited('input', value));
   if (bytes === undefined || !isDeepStrictEqual(decodeValue(bytes), value)) return { value, row: undefined };
   if (Buffer.compare(bytes, stored) === 0) return { value, row: 'input' };

@@ -35,8 +35,12 @@ export class StepNames {
   }
 
   #alwaysFollows(earlier: number): boolean {
-    if (earlier <= this.#joinedAt) return true;
-    let { turn } = this;
+    return earlier <= this.#joinedAt || this.descends(this.turn, earlier);
+  }
+
+  /** Whether the turns are the same, or a chain of requests leads from the earlier to the later. */
+  descends(later: number, earlier: number): boolean {
+    let turn = later;
     while (turn > earlier) turn = this.#causes[turn] as number;
     return turn === earlier;
   }

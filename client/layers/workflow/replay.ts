@@ -11,8 +11,9 @@ import { isA } from '../queue/worker/outage.ts';
 import { contextOf, type Request, type Requests } from './context.ts';
 import { missingRows } from './input.ts';
 import { StepNames } from './names.ts';
+import { Races, type ReceivedSignal } from './races.ts';
 import { encodeLimited, labelOf, runLimits, type LogRow, type Run, type RunRows } from './rows.ts';
-import { afterMicrotasks, currentPart, inPart, inRun } from './scope.ts';
+import { afterMicrotasks, currentBranch, currentPart, inPart, inRun, isLoser, type Branch } from './scope.ts';
 import { cancelledText, codeField, isFailure, StepFailed, WorkflowCancelled, type Workflow } from './workflow.ts';
 
 export interface Pending extends Request {
@@ -21,6 +22,9 @@ export interface Pending extends Request {
   readonly reject: (error: Error) => void;
   /** The turn in which it was requested. */
   readonly turn: number;
+  /** The latest signal that has led to it. */
+  readonly signal: ReceivedSignal | undefined;
+  readonly branch?: Branch | undefined;
   /** An undo, or a request inside `wf.cleanup`. No cancellation or failure of the run ends it. */
   readonly isProtected?: boolean;
   /** Its branch has received a single cancellation, so it counts as that branch's cleanup. */
@@ -41,7 +45,8 @@ interface Listener {
   readonly onError: (error: unknown) => void;
   /** Timing decides the order of the steps with this label. */
   readonly onRace: (label: string) => void;
-  readonly onCleanup?: () => void;
+  /** A `receive` misses a signal that went to the loser of a race. */
+  readonly onLostSignal?: (channel: string) => void;
 }
 
 /** A long replay lets the process renew its leases and serve requests this often. */
@@ -69,10 +74,13 @@ export function owesUndo(
 }
 
 /** Whether a step that is not undone may have taken effect. */
-function isUnsettled({ kind, undo }: Pending, row: LogRow): boolean {
-  // In a row of an older release, only the number of attempts shows that one has ended without a refusal.
-  return row.isUnsettled ?? (kind === 'step' && undo !== undefined && (row.attempts ?? 0) > (row.isCancelled ? 0 : 1));
+function isUnsettled({ kind, undo, cancelled }: Pending, row: LogRow): boolean {
+  // A row of an older release does not tell a refusal from a lost answer.
+  return row.isUnsettled ?? (kind === 'step' && undo !== undefined && cancelled !== 'before' && row.attempts !== 0);
 }
+
+/** Whether it is a `sleep` or `receive` in a loser of `wf.race`. */
+export const isLostWait = ({ fn, child, branch }: Pending): boolean => (fn ?? child) === undefined && isLoser(branch);
 
 /** A transaction's writes are lost with the original database. A child has steps of its own. */
 const mayNeedUndo = ({ kind, undo }: Request): boolean => kind === 'call' || (kind === 'step' && undo !== undefined);
@@ -88,6 +96,7 @@ export class Replay implements Requests {
   readonly #rows: RunRows;
   readonly #listener: Listener;
   readonly #names: StepNames;
+  readonly #races: Races;
   readonly #skipped = new Set<string>();
   readonly #undos: Request[] = [];
   /** The undos of steps that never began. A worker of 0.4.0 runs them, so the log may have their rows. */
@@ -109,6 +118,7 @@ export class Replay implements Requests {
     this.#rows = rows;
     this.#listener = listener;
     this.#names = new StepNames(listener.onRace);
+    this.#races = new Races(this.#names);
   }
 
   /** Undefined while the function runs. */
@@ -130,6 +140,11 @@ export class Replay implements Requests {
   get skipped(): string[] {
     const pending = [...this.pending.values()].filter(mayNeedUndo).map(({ name }) => name);
     return [...this.#skipped, ...pending].filter((name) => !this.unsettled.includes(name));
+  }
+
+  /** Whether a compensation would have a step to undo or to name. */
+  get hasEffects(): boolean {
+    return this.#undos.length + this.unsettled.length > 0;
   }
 
   get nowMs(): number {
@@ -161,8 +176,8 @@ export class Replay implements Requests {
     };
     const onUnhandled = (reason: unknown): void => (isFailure(reason) ? undefined : this.#listener.onError(reason));
     this.#turn = { isOpen: true, isCancel: false, step: undefined };
-    inRun({ onUnhandled, isIsolated: definition.isolateRejections }, call).catch((thrown: unknown) =>
-      this.#threw(thrown),
+    inRun({ onUnhandled, isIsolated: definition.isolateRejections, races: this.#races }, call).catch(
+      (thrown: unknown) => this.#threw(thrown),
     );
     await this.#endTurn();
     let pausedAtMs = router.nowMs();
@@ -199,7 +214,8 @@ export class Replay implements Requests {
     else if (row.kind !== 'reuse' && !this.#needlessUndos.has(labelOf(row))) throw this.#diverged(labelOf(row));
     const undo = this.outcome?.kind === 'compensating' && this.pending.size === 0 && this.#undos.pop();
     if (undo) void this.#add(undo, { isProtected: true });
-    this.#turn = { isOpen: this.#ending === undefined, isCancel: row.isCancelled === true, step };
+    const isCancel = row.isCancelled === true && !(step && isLostWait(step));
+    this.#turn = { isOpen: this.#ending === undefined, isCancel, step };
     return this.#endTurn();
   }
 
@@ -221,6 +237,7 @@ export class Replay implements Requests {
         `The ${labelOf(request)} was requested inside a step or an undo, or after another await. ${awaitRule}`,
       );
     if (this.outcome?.kind === 'compensating') return never();
+    if (isLoser(currentBranch())) return this.#rejectStopped();
     if (currentPart() === 'cleanup') return this.#add(this.#admitted(request), { isProtected: true });
     if (this.isStopped) {
       this.#noteSkipped(request);
@@ -243,7 +260,6 @@ export class Replay implements Requests {
   async cleanup(fn: () => unknown): Promise<never> {
     if (currentPart() === 'step') throw misuse(`wf.cleanup was called inside a step or an undo. ${awaitRule}`);
     this.#used.cleanups++;
-    this.#listener.onCleanup?.();
     try {
       return (await inPart('cleanup', fn)) as never;
     } catch (thrown) {
@@ -255,7 +271,7 @@ export class Replay implements Requests {
   }
 
   restart(value: Uint8Array): Promise<never> {
-    if (this.isStopped) return this.#rejectStopped();
+    if (this.isStopped || isLoser(currentBranch())) return this.#rejectStopped();
     this.#end({ kind: 'restarted', value });
     return never();
   }
@@ -304,17 +320,19 @@ export class Replay implements Requests {
 
   #add(request: Request, state: Pick<Pending, 'cancelled' | 'followsCancel' | 'isProtected'>): Promise<never> {
     const label = labelOf(request);
-    const { turn } = this.#names;
+    const place = { turn: this.#names.turn, signal: this.#races.signal, branch: currentBranch() };
     assert(!this.pending.has(label), 'two open steps have one label');
     this.#used.rows++;
     if (request.fn !== undefined) this.#used.steps++;
     return handled(
-      new Promise((resolve, reject) => this.pending.set(label, { ...request, ...state, label, turn, resolve, reject })),
+      new Promise((resolve, reject) =>
+        this.pending.set(label, { ...request, ...state, ...place, label, resolve, reject }),
+      ),
     );
   }
 
   #cancel({ kind, begun }: LogRow): void {
-    const affected = [...this.pending.values()].filter(({ isProtected }) => !isProtected);
+    const affected = [...this.pending.values()].filter((step) => !step.isProtected && !isLostWait(step));
     for (const step of affected) {
       step.cancelled ??= 'during';
       step.wasIdle = begun?.includes(step.label) === false;
@@ -330,6 +348,7 @@ export class Replay implements Requests {
     const { kind, name, undo, timeoutMs, cancelled, context } = step;
     this.pending.delete(step.label);
     this.#names.beginTurn(step.turn, this.pending.size === 0);
+    this.#races.signal = row.channel === undefined ? step.signal : { channel: row.channel, turn: this.#names.turn };
     if (step.fn !== undefined) this.#used.steps--;
     if (cancelled === 'before' && this.#ending === undefined) this.#owesCancel = false;
     if (cancelled === 'during' && !row.isCancelled) this.#owesCancel = true;
@@ -357,10 +376,16 @@ export class Replay implements Requests {
     // Some libraries continue through `process.nextTick`.
     if (this.pending.size === 0 && this.#ending === undefined) await this.#yield();
     this.#turn = undefined;
+    for (const channel of this.#missedSignals()) this.#listener.onLostSignal?.(channel);
     if (this.pending.size > 0) return;
     if (this.#used.cleanups > 0 && this.#ignored.length === 0)
       this.#cleanupBug ??= { kind: 'bug', thrown: misuse(awaitRule) };
     if (this.#ending === undefined) this.#end({ kind: 'bug', thrown: misuse(awaitRule) });
+  }
+
+  #missedSignals(): string[] {
+    if (this.#ending?.outcome.kind === 'restarted') return this.#races.missedByRestart(this.#ending.turn);
+    return this.#races.missedBy(this.pending.values());
   }
 
   #yield(): Promise<void> {

@@ -7,7 +7,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { editsOf } from '../queue/producer/edits.ts';
-import { handlerOriginOf } from '../queue/rows/handler-origin.ts';
+import { handlerOriginOf, restoreMarkOf } from '../queue/rows/handler-origin.ts';
 import { originOfStart, subjectOf } from '../queue/rows/origin.ts';
 import { checkName } from '../queue/queue.ts';
 import { nextSerial } from '../queue/rows/rows.ts';
@@ -110,14 +110,15 @@ export function startWorkflow(
   const serial = identity.slice(0, fresh.length);
   const id = chosenId ?? order + serial.slice(order.length);
   const rows = rowsOf(router, workflow, id);
+  const common = { version, keepResultMs, ...restoreMarkOf(tx) };
   if (id === fresh) {
-    createRun(tx, rows, bytes, { serial, version, keepResultMs });
+    createRun(tx, rows, bytes, { serial, ...common });
     return { id, started: Promise.resolve({ id, outcome: 'started' }) };
   }
   const handlerOrigin = handlerOriginOf(tx, db, rows.queue, subjectOf(start), start);
   const apply = async (within: Transaction): Promise<StartedWorkflow> => {
     const derived = await handlerOrigin?.identity(within);
-    const fields = { serial: derived?.slice(0, fresh.length) ?? serial, version, keepResultMs };
+    const fields = { serial: derived?.slice(0, fresh.length) ?? serial, ...common };
     if (!(await createIfFree(within, rows, bytes, fields))) return { id, outcome: 'dropped' };
     await handlerOrigin?.noteUse(within);
     return { id, outcome: 'started' };

@@ -70,7 +70,7 @@ export interface Ending {
   readonly error?: string;
   readonly code?: string;
   readonly isCancelled?: true;
-  /** The step has failed or was given up, but its effect may stand, and no undo reverses it. Releases before 0.6.0 do not record it. */
+  /** An effect of the failed step, or of the child, may stand unless an undo reverses it. Releases before 0.6.0 do not record it. */
   readonly isUnsettled?: boolean;
 }
 
@@ -157,7 +157,7 @@ export interface Run {
   readonly keepResultMs?: number | undefined;
   readonly cancel?: 'requested' | 'logged';
   readonly isCompensating?: true;
-  /** It or its parent comes from a backup. Nothing shows how far the original got, so the mark stays. */
+  /** It or what started it comes from a backup. Nothing shows how far the original got, so the mark stays. */
   readonly wasRestored?: true;
   readonly endMs?: number;
   readonly parent?: RunName & { readonly channel: string };

@@ -36,6 +36,7 @@ import { cancelledText, checkWorkflow, type Workflow } from './workflow.ts';
 
 /** A parked run waits for a deployment, and should continue soon after it. */
 const [parkMsMin, parkMsMax] = [100, 60_000];
+const nameWarningsMax = 20;
 const stuckAfterPostponements = 5;
 
 export class WorkflowWorker extends QueueWorker<Message> {
@@ -177,12 +178,14 @@ async function activate(host: Host, log: Log, { claim, signal }: JobRun<Message>
 
 async function replayed(host: Host, log: Log, input: Uint8Array | undefined): Promise<Replay> {
   const { consumer, rows, run, entries } = log;
-  log.argument = argumentOf(host.definition, rows.id, run, input);
+  log.argument = argumentOf(host.definition, rows, run, input);
   if (log.argument.row === undefined) warn(host, consumer, unstorableInputText);
   const replay = new Replay(rows, {
     onError: (error) => consumer.report(error, rows.id),
-    onCleanup: () => (host.usesCleanup = true),
-    onRace: (label) => warn(host, consumer, racingNameText(label)),
+    onLostSignal: (channel) => warn(host, consumer, lostSignalText(rows.id, channel), 'lost signal'),
+    onRace: (label) => {
+      if (host.warnings.size < nameWarningsMax) warn(host, consumer, racingNameText(label));
+    },
   });
   await replay.start(host.definition, run, log.argument.value, entries);
   return replay;
@@ -200,6 +203,10 @@ function begunAfterCrash(replay: Replay, run: Run, envelope: Envelope): Set<stri
 const unstorableInputText =
   'the output of its schema cannot be stored, so each replay computes it again, and may get another input. ' +
   'Let the schema return plain data, and convert that in the function.';
+
+const lostSignalText = (id: string, channel: string): string =>
+  `in run ${id}, a signal on the channel ${channel} went to the loser of a race, so the next receive does not get it. ` +
+  'Use wf.race in place of Promise.race or Promise.any, and end each branch with its receive. dtp workflow show prints the signal.';
 
 const racingNameText = (label: string): string =>
   `parallel branches use the same name for ${label}, so timing decides which gets which id and idempotency key. ` +

@@ -171,7 +171,7 @@ export class StepAttempt {
     const change: Changer = async (tx, stored) => {
       if (this.#isAbandoned) throw new Superseded();
       if (isCancelled(step, stored)) return cancelledEnd;
-      setOrigin(tx, tokenOf(stored, step.label));
+      setOrigin(tx, tokenOf(stored, step.label), stored.wasRestored);
       return this.#success(await withPredictedResults(tx, await inPart('step', () => step.fn?.(tx as never))));
     };
     return this.#log.commit(step, change, {
@@ -236,6 +236,7 @@ export class StepAttempt {
     const timer = timeoutMs === Infinity ? undefined : rows.router.later(timeoutMs, expire);
     const origin: HandlerScope = {
       router: rows.router,
+      wasRestored: run.wasRestored,
       causeIn: (round) => `${context.idempotencyKey} ${round}`,
       roundsOf: () => this.#rounds,
     };
@@ -287,7 +288,7 @@ export class StepAttempt {
     if (!step.isUndo && (kind === 'final' || (kind === 'counted' && failures >= maxAttempts))) {
       noteGivenUp(thrown);
       // A refusal proves only that its own attempt has had no effect.
-      const mayHaveEffect = kind !== 'final' || record.attempts > 1 || this.#wasInterrupted;
+      const mayHaveEffect = !isA(thrown, PermanentError) || this.#earlier?.error !== undefined || this.#wasInterrupted;
       return () => ({ end: endOf(step, { ...record, ...codeField(thrown) }, mayHaveEffect) });
     }
     const awaitsOperator = kind === 'unstorable';

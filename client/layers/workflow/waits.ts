@@ -2,6 +2,7 @@
 import { without } from '../../wire/without.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import { errorText, shortened } from '../queue/error-text.ts';
+import { checkFields } from '../queue/unknown-fields.ts';
 import type { Transaction } from '../transaction.ts';
 import type { Change, Log } from './log.ts';
 import type { Pending, Replay } from './replay.ts';
@@ -209,6 +210,7 @@ export class Waits {
   async #receive(step: Pending, number: number, channel: string): Promise<void> {
     const { rows, consumer } = this.#log;
     let content = await this.#read(number);
+    const sent = content.value;
     const take = (tx: Transaction, stored: Run, row: SignalRow): Change => ({
       end: without(row, 'isChecked'),
       ...this.#remove(tx, stored, [number]),
@@ -226,6 +228,14 @@ export class Waits {
       return this.#log.commit({ kind: 'invalid-signal', name: channel }, (tx, stored) =>
         take(tx, stored, { ...content, error: errorText(error) }),
       );
+    }
+    if (content.isChecked && sent !== undefined) {
+      const subject = `the signal ${channel} to run ${rows.id} of workflow ${rows.workflow}`;
+      checkFields(rows.router, this.#definition, {
+        subject,
+        stored: sent,
+        output: content.value && decodeValue(content.value),
+      });
     }
     return this.#log.commit(step, (tx, stored) =>
       isCancelled(step, stored) ? cancelledEnd : take(tx, stored, content),

@@ -5,6 +5,7 @@ import { sameInAllCopies } from '../../wire/same-class.ts';
 import { shortened } from '../queue/error-text.ts';
 import { isA } from '../queue/worker/outage.ts';
 import { yearMs, checkName, PermanentError } from '../queue/queue.ts';
+import { unknownFieldsOf, type UnknownFieldOptions } from '../queue/unknown-fields.ts';
 import type { Transaction } from '../transaction.ts';
 import type { AnySignals, WorkflowOutline } from './requests.ts';
 import { defaultKeepResultMs } from './rows.ts';
@@ -84,6 +85,11 @@ export interface WorkflowContext<Signals = AnySignals, Input = unknown> {
   now(): Promise<number>;
   /** The calls on `wf` inside `fn` go on although the run is cancelled or has failed. Only a termination ends them. */
   cleanup<R>(fn: () => R | PromiseLike<R>): Promise<R>;
+  /**
+   * Runs the functions side by side, and settles like the first that ends. The waits and later calls of the others reject with
+   * `WorkflowCancelled`, so they take no further signal and can clean up.
+   */
+  race<Branches extends readonly (() => unknown)[]>(branches: Branches): Promise<Awaited<ReturnType<Branches[number]>>>;
   /** Waits without holding a worker. */
   sleep(name: string, msOrDate: number | Date): Promise<void>;
   /** The next signal of the channel, or undefined after `timeoutMs`. */
@@ -111,7 +117,7 @@ export interface WorkflowContext<Signals = AnySignals, Input = unknown> {
   restart(input: Input): Promise<never>;
 }
 
-export interface WorkflowOptions<Input = unknown, Output = Input, Signals = AnySignals> {
+export interface WorkflowOptions<Input = unknown, Output = Input, Signals = AnySignals> extends UnknownFieldOptions {
   /** Raise it when you add, remove or rename a step that runs have reached. By default 1. */
   version?: number | undefined;
   /** Validates the input. */
@@ -129,7 +135,7 @@ export interface WorkflowOptions<Input = unknown, Output = Input, Signals = AnyS
   isolateRejections?: boolean | undefined;
   /**
    * When the function ends, the waits and later calls of its other branches reject with `WorkflowCancelled`, so that they can clean up.
-   * By default, a branch that has lost a race never continues.
+   * By default, such a branch never continues, and the worker warns.
    */
   stopBranches?: boolean | undefined;
 }
@@ -151,6 +157,8 @@ export interface Workflow<Input = unknown, Result = unknown, Signals = unknown> 
   readonly isolateRejections?: boolean;
   /** The option of this name that `workflow` was given. */
   readonly stopBranches?: boolean;
+  /** @internal */
+  readonly unknownFields?: UnknownFieldOptions['unknownFields'];
 }
 
 /** A step has failed for good. It has the message and `code` of the last error. Uncaught, it makes the run compensate. */
@@ -220,6 +228,7 @@ export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
       cancellation: true,
       isolateRejections: true,
       stopBranches: true,
+      unknownFields: true,
     },
     'the options of workflow',
   );
@@ -236,6 +245,7 @@ export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
     ...(options.cancellation === 'once' && { catchesCancellation: true }),
     isolateRejections: flagOf('isolateRejections', options.isolateRejections),
     ...(options.stopBranches !== undefined && { stopBranches: flagOf('stopBranches', options.stopBranches) }),
+    ...unknownFieldsOf(options),
     version: checkRange('version', options.version ?? 1, 1, Number.MAX_SAFE_INTEGER),
     schemas: {
       ...(schema !== undefined && { input: new Validator(name, schema) }),

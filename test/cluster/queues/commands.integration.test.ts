@@ -114,3 +114,15 @@ it('aborts a saga, and skips its compensation', async () => {
   );
   expect(await db.sagaResult(skip, 'o1')).toEqual({ status: 'compensated', failedStep: 'pay', error: 'fraud' });
 });
+
+it('prints the result of a saga with the step that may have taken effect', async () => {
+  await using db = await connect({ nodes: cluster.urls, timeoutMs: 30_000 });
+  const pay = saga('pay', [{ name: 'charge', action: () => Promise.reject(new Error('no answer')), compensate() {} }]);
+  await db.transaction((tx) => tx.startSaga(pay, null, { id: 'o2' }));
+  expect(await cluster.dtp('saga', 'result', 'pay', 'o2')).toMatchObject({ code: 1, stdout: '' });
+  db.runSaga(pay, { ...quiet, maxAttempts: 1 });
+  await db.sagaResult(pay, 'o2');
+  expect((await cluster.dtp('saga', 'result', 'pay', 'o2')).stdout).toBe(
+    'compensated because of charge: no answer\npossibly owed undos: charge\n',
+  );
+});

@@ -1,5 +1,5 @@
 /** Sagas of three steps, some of which must fail or are aborted. Each must apply all steps, or undo the finished ones in reverse order. */
-import { PermanentError, saga, type Saga, type StepContext } from '../../../client/index.ts';
+import { PermanentError, RetryLater, saga, type Saga, type StepContext } from '../../../client/index.ts';
 import type { Client } from '../../../node/testing/client.ts';
 import { perform } from './attempt.ts';
 import { Consumers, Flaky, patiently, readAll, untilListable } from './consumers.ts';
@@ -14,16 +14,18 @@ const steps = [1, 10, 100];
 const sagasMax = 24;
 const abortsMax = 8;
 
-/** Each client runs its own copy of the steps, on its own clock. */
-function transfer(client: Client, consumers: Consumers): Saga<Input> {
+/** Each client runs its own copy of the steps, on its own clock. `calls` has what another service would have seen. */
+function transfer(client: Client, consumers: Consumers, calls: Set<string>): Saga<Input> {
   const apply = async (step: StepContext<Input>, amount: number): Promise<void> => {
     consumers.same(`the key of ${step.sagaId} for ${amount}`, step.idempotencyKey);
     consumers.same(`the use of key ${step.idempotencyKey}`, `${step.sagaId} ${amount}`);
     consumers.noteActivity();
+    calls.add(`${step.sagaId} ${amount}`);
     if (client.hasty && client.random.chance(0.3)) await client.sleep(client.random.exponential(50));
     // A compensation must survive even a permanent error.
     if (amount < 0 && step.attempt === 1 && client.random.chance(0.5)) throw new PermanentError();
     if (client.hasty && client.random.chance(0.15)) throw new Flaky();
+    if (client.hasty && client.random.chance(0.1)) throw new RetryLater({ delayMs: 200 });
     await step.done(async (tx) => {
       await consumers.mayHang(client, 0.1);
       const key = ['entries', step.sagaId];
@@ -41,9 +43,10 @@ function transfer(client: Client, consumers: Consumers): Saga<Input> {
 }
 
 export const sagas: MakeWorkload = (random, _nowMs, chronicle) => {
+  const calls = new Set<string>();
   const consumers: Consumers = new Consumers(random, chronicle, (client, options) => {
     const retries = { maxAttempts: Infinity, maxLostLeases: Infinity, backoffMs: 20, backoffMaxMs: 100 };
-    return client.db.runSaga(transfer(client, consumers), {
+    return client.db.runSaga(transfer(client, consumers, calls), {
       ...options,
       ...retries,
       concurrency: client.hasty ? 3 : 16,
@@ -74,7 +77,7 @@ export const sagas: MakeWorkload = (random, _nowMs, chronicle) => {
       await perform(client, `start ${id}`, (terms) =>
         client.db.transaction((tx) => {
           tx.set(['started', id], failsAt);
-          tx.startSaga(transfer(client, consumers), { failsAt }, { id });
+          tx.startSaga(transfer(client, consumers, calls), { failsAt }, { id });
         }, terms),
       );
     },
@@ -96,8 +99,14 @@ export const sagas: MakeWorkload = (random, _nowMs, chronicle) => {
           failsAt === steps.length && !aborted.has(id)
             ? ['completed', ...finished]
             : ['compensated', ...finished, ...undone];
-        const { status } = await patiently(() => client.db.sagaResult('transfer', id as string));
-        const found = [status, ...(entries.get(id) ?? [])];
+        const result = await patiently(() => client.db.sagaResult('transfer', id as string));
+        const named = (result.status === 'compensated' && result.possibleUndos) || [];
+        for (const [i, amount] of result.status === 'compensated' ? steps.entries() : []) {
+          const stands = calls.has(`${String(id)} ${amount}`) && !calls.has(`${String(id)} ${-amount}`);
+          if (stands && !named.includes(`step ${i}`))
+            failures.push(`unreported-effect: step ${i} of saga ${String(id)} is neither compensated nor named`);
+        }
+        const found = [result.status, ...(entries.get(id) ?? [])];
         if (found.join() !== expected.join())
           failures.push(`wrong-net-effect: saga ${String(id)} is ${found.join()}, not ${expected.join()}`);
       };

@@ -177,7 +177,10 @@ describe('a saga', () => {
       await sleep(300);
       expect([await abort(), await abort()]).toEqual([true, false]);
       const result = await db.sagaResult(trip, id, { timeoutMs: 2_000 });
-      expect([result, log.join()]).toEqual([{ status: 'compensated', failedStep: 'b', error: 'unwanted' }, expected]);
+      expect([result, log.join()]).toEqual([
+        { status: 'compensated', failedStep: 'b', error: 'unwanted', possibleUndos: error && ['b'] },
+        expected,
+      ]);
     }),
   );
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { featurePrefix, PermanentError, saga } from '../../../client/index.ts';
+import { featurePrefix, PermanentError, RetryLater, saga } from '../../../client/index.ts';
 import { collect, forever, quiet, scenario } from './helpers.ts';
 
 const fast = { backoffMs: 10, backoffMaxMs: 100, maxAttempts: 3, ...quiet };
@@ -69,8 +69,39 @@ describe('a saga', () => {
       const booking = trip(log, { car });
       db.runSaga(booking, { ...fast, timeoutMs: 1_000 });
       const result = await db.sagaResult(booking, await start(db, booking));
-      expect(result).toEqual({ status: 'compensated', failedStep: 'car', error: expect.stringContaining(error) });
+      const possibleUndos = error === 'try 3' ? ['car'] : undefined;
+      expect(result).toEqual({
+        status: 'compensated',
+        failedStep: 'car',
+        error: expect.stringContaining(error),
+        possibleUndos,
+      });
       expect(log).toEqual(['flight', 'hotel', ...compensations]);
+    }),
+  );
+
+  const [lost, refused] = [failing(new Error('no answer')), failing(new PermanentError('no'))];
+  const later = (delayMs) => failing(new RetryLater({ delayMs }));
+  it.each([
+    ['an abort during its backoff', [lost], { backoffMs: 60_000, backoffMaxMs: 60_000 }],
+    ['an abort after RetryLater', [later(60_000)], {}],
+    ['an abort and a timeout', [forever], { timeoutMs: 1_500 }],
+    ['a lost answer and a refusal', [lost, refused], {}],
+    ['RetryLater and a refusal', [later(0), refused], {}],
+  ])('names an action without an outcome after %s', (_what, attempts, options) =>
+    scenario(async ({ db, sleep }) => {
+      const [log, left] = [[], [...attempts]];
+      const booking = trip(log, { car: { action: () => left.shift()() } });
+      db.runSaga(booking, { ...fast, ...options });
+      const id = await start(db, booking);
+      await sleep(1_000).then(() => db.transaction((tx) => tx.abortSaga(booking, id)));
+      expect(await db.sagaResult(booking, id)).toEqual({
+        status: 'compensated',
+        failedStep: 'car',
+        error: expect.any(String),
+        possibleUndos: ['car'],
+      });
+      expect([log, left]).toEqual([['flight', 'hotel', ...undone], []]);
     }),
   );
 
@@ -119,6 +150,7 @@ describe('a saga', () => {
       expect(await db.sagaResult('trip', await start(db, trip(log)))).toMatchObject({
         status: 'compensated',
         failedStep: 'car',
+        possibleUndos: ['car'],
       });
       expect(log).toEqual(['flight', 'hotel', ...undone]);
     }));

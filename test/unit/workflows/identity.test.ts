@@ -110,13 +110,17 @@ it('warns of a name whose order depends on timing, and of no other', () =>
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
     onTestFinished(() => warn.mockRestore());
     await launch(
-      workflow('w', async (wf) => {
-        const step = (name: string) => wf.step(name, () => 1);
-        for (let i = 0; i < 2; i++) await Promise.all([step('a').then(() => step('b')), wf.sleep('c', 100)]);
-        void wf.receive('never');
-        for (let i = 0; i < 2; i++) await Promise.all([step('d'), step('d')]);
-        await Promise.all(upTo(3).map(() => step('look up').then(() => step('pay'))));
-      }),
+      workflow(
+        'w',
+        async (wf) => {
+          const step = (name: string) => wf.step(name, () => 1);
+          for (let i = 0; i < 2; i++) await Promise.all([step('a').then(() => step('b')), wf.sleep('c', 100)]);
+          void wf.receive('never');
+          for (let i = 0; i < 2; i++) await Promise.all([step('d'), step('d')]);
+          await Promise.all(upTo(3).map(() => step('look up').then(() => step('pay'))));
+        },
+        { stopBranches: false },
+      ),
     );
     await result();
     expect(warn.mock.calls.map(([text]) => text)).toEqual([expect.stringMatching(/step "pay".*unique name/)]);

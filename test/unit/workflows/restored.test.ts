@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { open, saga, workflow } from '../../../client/index.ts';
+import { open, queue, saga, workflow } from '../../../client/index.ts';
 
 const nothing = () => {};
 const charge = (wf) => wf.step('charge', nothing, { undo: nothing });
@@ -57,6 +57,45 @@ it('a termination reports the restore, and so does a child that was started afte
   await expect(copy.workflowResult(parent, 'p')).rejects.toMatchObject({ details: { restored: true } });
   await advance(copy, child);
   expect(await copy.workflowResult(child, 'c')).toMatchObject({ restored: true, possibleUndos: ['charge'] });
+});
+
+it('marks the runs and sagas that a restored job starts, also through another job', async () => {
+  const [jobs, run] = [queue('jobs'), workflow('w', charge)];
+  const order = saga('order', [{ name: 'charge', action: nothing, compensate: nothing }]);
+  const results = async (db) => {
+    const worker = db.work(jobs, async (job) => {
+      if (job.message === 'first') return job.done((tx) => tx.enqueue(jobs, 'second'));
+      await db.transaction((tx) => tx.startSaga(order, null, { id: 's' }));
+      return job.done((tx) => tx.startWorkflow(run, null, { id: 'r' }));
+    });
+    await worker.idle();
+    await db.transaction((tx) => (tx.cancelWorkflow(run, 'r'), tx.abortSaga(order, 's')));
+    db.runSaga(order);
+    db.runWorkflow(run);
+    return [await db.workflowResult(run, 'r'), await db.sagaResult(order, 's')].map((each) => each.possibleUndos);
+  };
+  const [db, copy] = await originalAndCopy((each) => each.enqueue(jobs, 'first'));
+  expect(await results(db)).toEqual([undefined, undefined]);
+  expect(await results(copy)).toEqual([['charge'], ['charge']]);
+});
+
+it('marks the runs of a restored schedule until it has caught up', async () => {
+  const [jobs, ids, yearMs] = [queue('jobs'), [], 366 * 86_400_000];
+  const declare = (db) => db.schedule(jobs, 'yearly', { cron: '0 0 1 1 *', message: null });
+  const [, copy] = await originalAndCopy(declare);
+  await declare(copy);
+  while (ids.length < 2) {
+    await copy.skip(yearMs);
+    let worker;
+    ids.push(
+      await new Promise((resolve) => {
+        worker = copy.work(jobs, (job) => job.done((tx) => tx.startWorkflow('w', null)).then(resolve));
+      }),
+    );
+    await worker.stop();
+  }
+  const endings = await Promise.all(ids.map((id) => copy.workflows.terminate('w', id)));
+  expect(endings.map(({ restored }) => restored)).toEqual([true, undefined]);
 });
 
 it('a restored saga names the steps that it does not compensate', async () => {

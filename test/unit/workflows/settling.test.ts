@@ -1,6 +1,6 @@
 /** A run that compensates has undone each step that may have taken effect, or names it. */
 import { describe, expect, it } from 'vitest';
-import { PermanentError, RetryLater, workflow } from '../../../client/index.ts';
+import { PermanentError, queue, RetryLater, workflow } from '../../../client/index.ts';
 import { compensated, completed, dayMs, raise, warningsOf, withRun } from './helpers.ts';
 
 const lost = raise(new Error('no answer'));
@@ -21,7 +21,8 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
     }));
 
   it('names the steps that it cannot settle', () =>
-    withRun(async ({ launch, result }) => {
+    withRun(async ({ db, launch, result }) => {
+      let polls = 0;
       const undo = raise(new Error('an undo without a result'));
       const steps = {
         exhausted: [lost, { undo, maxAttempts: 3 }],
@@ -30,13 +31,18 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
         polling: [raise(new RetryLater({ delayMs: 30 })), { undo }],
         tomorrow: [raise(new RetryLater({ delayMs: dayMs })), { undo }],
         'refused later': [({ attempt }) => (attempt === 1 ? lost() : raise(new PermanentError('no'))()), { undo }],
+        'refused after a poll': [
+          () => raise(polls++ === 0 ? new RetryLater({ delayMs: 1 }) : new PermanentError('no'))(),
+          { undo },
+        ],
+        'not recorded': [() => db.transaction((tx) => tx.add('stock', -1, { min: 0 })), { undo }],
         refused: [raise(new PermanentError('no')), { undo }],
         'without an undo': [lost, {}],
         'always undone': [lost, { undo() {}, undoOnFailure: true }],
       };
       const all = (wf) => Object.entries(steps).map(([name, each]) => wf.step(name, ...each).catch(() => {}));
       await launch(workflow('w', (wf) => Promise.all([...all(wf), failLater(wf)]), { cancellation }));
-      expect((await result()).possibleUndos.toSorted()).toEqual(Object.keys(steps).slice(0, 6).sort());
+      expect((await result()).possibleUndos.toSorted()).toEqual(Object.keys(steps).slice(0, 8).sort());
     }));
 
   it('ends the retries of a cancelled run, and names the step also in its parent', () =>
@@ -76,21 +82,49 @@ const lasts = (wf) => wf.receive('never');
 const races = {
   // The function's own source does not show the call.
   helper: (wf) => Promise.race([lasts(wf), wf.sleep('limit', 10)].map((each) => each.finally(release(wf)))),
-  name: (wf) => Promise.race([lasts(wf), wf.sleep('cleanup', 10)]),
+  loser: (wf) => Promise.race([lasts(wf).finally(release(wf)), wf.sleep('limit', 10)]),
 };
 
 it.each([
   ['helper', undefined, 1],
   ['helper', false, 0],
   ['helper', true, 0],
-  ['name', undefined, 0],
-])('with cleanup as a %s and stopBranches: %s, gives %i warnings about a lost race', (race, stopBranches, count) =>
+  ['loser', undefined, 1],
+])('with cleanup in a %s and stopBranches: %s, gives %i warnings about a lost race', (race, stopBranches, count) =>
   withRun(async ({ db, launch, result }) => {
     const warnings = warningsOf(db);
     await launch(workflow('w', races[race], { stopBranches }));
     expect([await result(), warnings.length]).toEqual([completed(), count]);
   }),
 );
+
+it.each(['cancelled', 'terminated'])('a %s run names a completed child whose work nothing undoes', (fate) =>
+  withRun(async ({ db, launch, work, sleep, cancel, result }) => {
+    const undo = () => {};
+    work(workflow('child', (wf, charges) => wf.step('s', () => 1, charges ? { undo } : {})));
+    const calls = (wf) => [
+      wf.call('pay', 'child', true),
+      wf.call('read', 'child', false),
+      wf.call('book', 'child', true, { undo }),
+    ];
+    await launch(workflow('w', (wf) => Promise.all(calls(wf)).then(() => lasts(wf))));
+    await sleep(500);
+    const { possibleUndos, owedUndos } = await (fate === 'cancelled'
+      ? cancel().then(() => result())
+      : db.workflows.terminate('w', 'r'));
+    expect([possibleUndos, owedUndos]).toEqual([['pay'], fate === 'cancelled' ? undefined : ['book']]);
+  }),
+);
+
+it('warns that the message of a whole batch can get another key after a restore', () =>
+  withRun(async ({ db }) => {
+    const warnings = warningsOf(db);
+    await db.transaction((tx) => [1, 2].map((each) => tx.enqueue(queue('a'), each)));
+    await db
+      .workBatches(queue('a'), (batch) => batch.done((tx) => tx.enqueue(queue('b'), 3)), { size: 2, waitMs: 1_000 })
+      .idle();
+    expect(warnings).toEqual([expect.stringContaining('A batch of queue a enqueues a message')]);
+  }));
 
 it('names a step without an outcome when the run is terminated later', () =>
   withRun(async ({ db, launch, reaches }) => {

@@ -194,6 +194,7 @@ export class Queues {
       if (envelope === undefined) return false;
       tx.delete(key);
       const fresh = Object.fromEntries(Object.entries(envelope).filter(([field]) => !attemptFields.includes(field)));
+      if (envelope.restored !== undefined) fresh['wasRestored'] = true;
       if (action === 'retry') await admit(tx, routerOf(this.#db), keys, fresh as Envelope);
       else retireId(tx, keys, envelope);
       return true;

@@ -10,7 +10,7 @@ import { editsOf } from './edits.ts';
 import { dueAtHome, homeOf, nextId } from '../rows/ids.ts';
 import { splitOptions } from '../limited.ts';
 import { Locator } from '../rows/locate.ts';
-import { handlerOriginOf, isInHandler, type HandlerOrigin } from '../rows/handler-origin.ts';
+import { handlerOriginOf, isInHandler, restoreMarkOf, type HandlerOrigin } from '../rows/handler-origin.ts';
 import { contentOf, hasOrigin, originOf } from '../rows/origin.ts';
 import { admit, reserve } from '../rows/place.ts';
 import { checkDelay, checkName, checkQueue, encodeMessage, plainQueue, yearMs, type Queue } from '../queue.ts';
@@ -109,6 +109,7 @@ function additionOf(tx: Transaction, db: Handle, ...[queue, message, options = {
     ...fields,
     ...(origin !== undefined && { origin: origin.identity }),
     ...(origin?.order !== undefined && { originOrder: origin.order }),
+    ...(queue.feature === 'queue' && restoreMarkOf(tx)),
     ...captureTrace(queue.name),
   };
   // A message that cannot be dropped as a repetition is a new one each time.

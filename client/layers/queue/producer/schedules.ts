@@ -43,7 +43,7 @@ export interface StoredSchedule {
   readonly nextAt: number;
   /** The former `nextAt`, if the clocks were set back. */
   readonly rewoundFrom?: number | undefined;
-  /** Set by a restore. It matters only until the queue has a seed. */
+  /** Set by a restore, until the schedule has caught up. */
   readonly wasRestored?: true;
 }
 
@@ -127,7 +127,7 @@ async function store(tx: Transaction, keys: QueueKeys, name: string, schedule: C
   // Applications declare their schedules at every start, which must not skip an occurrence that is due.
   const { nextAt, rewoundFrom }: Pick<StoredSchedule, 'nextAt' | 'rewoundFrom'> =
     old?.cron === schedule.cron && old.timeZone === schedule.timeZone ? old : { nextAt: first };
-  tx.set(key, { ...schedule, nextAt, rewoundFrom });
+  tx.set(key, { ...schedule, nextAt, rewoundFrom, ...(old?.wasRestored && { wasRestored: true }) });
   return new Date(nextAt);
 }
 

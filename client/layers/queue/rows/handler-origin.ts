@@ -7,7 +7,7 @@ import type { Router } from '../../../connection/routing.ts';
 import { routerOf } from '../../../router-of.ts';
 import type { Transaction } from '../../../transaction/transaction.ts';
 import type { Handle } from '../../handle.ts';
-import { digest, hasOrigin, resolveCause, type Cause, type Start } from './origin.ts';
+import { digest, hasOrigin, hasRestoredOrigin, resolveCause, type Cause, type Start } from './origin.ts';
 import type { AttemptRounds } from './rounds.ts';
 import type { QueueKeys } from './rows.ts';
 import { seedFor } from './settings.ts';
@@ -15,6 +15,7 @@ import { seedFor } from './settings.ts';
 export interface HandlerScope {
   /** The worker's own. */
   readonly router: Router;
+  readonly wasRestored: boolean | undefined;
   readonly causeIn: (round: number) => Cause;
   /** Those of the job or step that is responsible for a start or message. Absent where `RetryLater` has no meaning. */
   readonly roundsOf?: (start: Start | undefined) => AttemptRounds;
@@ -40,6 +41,10 @@ export function withOrigin<R>(scope: HandlerScope, fn: () => R): Promise<Awaited
 
 /** Whether a handler has made this transaction by itself. */
 export const isInHandler = (tx: Transaction): boolean => scopes.getStore() !== undefined && !hasOrigin(tx);
+
+/** What restored work starts inherits its mark, because the original may have started the same. */
+export const restoreMarkOf = (tx: Transaction): { wasRestored?: true } =>
+  (hasRestoredOrigin(tx) ?? scopes.getStore()?.wasRestored) === true ? { wasRestored: true } : {};
 
 /** Its methods take the transaction that applies the edit. */
 export interface HandlerOrigin {

@@ -29,7 +29,10 @@ export const resolveCause = (cause: Cause, subject: string, start?: Start): Orig
   typeof cause === 'string' ? { identity: `${cause}\0${subject}` } : cause(subject, start);
 
 /** By attempt. `uses` counts the calls of `originOf` for each subject. */
-const causes = new WeakMap<object, { readonly cause: Cause; readonly uses: Map<string, number> }>();
+const causes = new WeakMap<
+  object,
+  { readonly cause: Cause; readonly uses: Map<string, number>; readonly wasRestored: boolean }
+>();
 
 export const digest = (...parts: readonly (string | number)[]): string =>
   hash('sha256', JSON.stringify(parts)).slice(0, 32);
@@ -77,6 +80,10 @@ function warn(worker: Worker, { feature, name }: Start, remedy: string): void {
   warnOnce(worker, `${text} ${remedy}`, 'start');
 }
 
+const batchMessageText = ({ keys }: Worker): string =>
+  `A batch of queue ${keys.name} enqueues a message, which can get another idempotency key after a restore. ` +
+  "Enqueue it in the job's own done.";
+
 /** A batch can have other members after a restore, so a start counts as caused by the one job whose id or message it has. */
 export function causeOfJobs(
   consumer: Worker,
@@ -89,6 +96,7 @@ export function causeOfJobs(
     if (owner === undefined) {
       if (start !== undefined)
         warn(consumer, start, "In a batch, start it with { id: job.id }, or in the job's own done.");
+      else warnOnce(consumer, batchMessageText(consumer));
       common ??= digest(...envelopes.map(causeOf).sort());
       return { identity: `${common}\0${subject}`, order: orderOf(envelopes[0] as Envelope) };
     }
@@ -107,9 +115,14 @@ export function ownerOf({ id, input }: Start, envelopes: readonly Envelope[]): E
 }
 
 /** `cause` must come from stored data, and at most one transaction with it may commit. */
-export function setOrigin(tx: Transaction, cause: Cause): void {
-  causes.set(tx.attempt(), { cause, uses: new Map() });
+export function setOrigin(tx: Transaction, cause: Cause, wasRestored = false): void {
+  causes.set(tx.attempt(), { cause, uses: new Map(), wasRestored });
 }
+
+export const isRestoredJob = ({ restored, wasRestored }: Envelope): boolean => (restored ?? wasRestored) !== undefined;
+
+/** Undefined if the transaction is not that of a job. */
+export const hasRestoredOrigin = (tx: Transaction): boolean | undefined => causes.get(tx.attempt())?.wasRestored;
 
 export const hasOrigin = (tx: Transaction): boolean => causes.has(tx.attempt());
 

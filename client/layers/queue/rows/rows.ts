@@ -101,6 +101,8 @@ export interface Envelope extends Rounds {
   readonly committed?: number;
   /** How often the message was restored from a backup, and the version of its commit in the first cluster. */
   readonly restored?: readonly [times: number, committed: number];
+  /** Restored work has enqueued the message, so the original database may have run this job too. */
+  readonly wasRestored?: true;
   readonly failures?: number;
   /** Attempts that failed because the cluster or a joined database was unavailable. */
   readonly outages?: number;
@@ -119,6 +121,8 @@ export interface Envelope extends Rounds {
   readonly postponements?: number;
   /** An attempt that was not counted may have taken effect: its worker stopped, or the cluster failed its commit. */
   readonly wasInterrupted?: true;
+  /** A saga's step has waited for a retry. `RetryLater` counts no attempt, and an abort removes `dueAt`. */
+  readonly wasDeferred?: true;
   readonly errors?: readonly AttemptError[];
   /** The branches of the transaction that wrote the message. It is not delivered while one of them has a hold row. */
   readonly heldBy?: readonly string[];

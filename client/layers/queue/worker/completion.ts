@@ -8,7 +8,7 @@ import type { Transaction } from '../../transaction.ts';
 import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { jobCancelled, leaseLost } from './lease.ts';
-import { causeOfJobs, setOrigin } from '../rows/origin.ts';
+import { causeOfJobs, isRestoredJob, setOrigin } from '../rows/origin.ts';
 import { clusterAnswers, codeOf, metHeldKey } from './outage.ts';
 import { advanceChain, retireId } from '../rows/remove.ts';
 import type { Envelope } from '../rows/rows.ts';
@@ -106,7 +106,7 @@ export class Completions {
         entries.map((entry) => entry?.value),
       );
       hasReachedEffects = (effects as Effects<unknown>) !== noEffects;
-      if (hasReachedEffects) setOrigin(tx, causeOfJobs(this.#consumer, envelopes));
+      if (hasReachedEffects) setOrigin(tx, causeOfJobs(this.#consumer, envelopes), envelopes.some(isRestoredJob));
       const returned = await effects(tx);
       // A repetition that fails must not replace the result of a commit whose outcome is unknown.
       tx.attempt().afterOutcome(({ kind }) => void (kind === 'unknown' && (result = returned)));

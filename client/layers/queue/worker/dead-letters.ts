@@ -6,7 +6,7 @@ import type { Transaction } from '../../transaction.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { errorText } from '../error-text.ts';
 import { withOrigin } from '../rows/handler-origin.ts';
-import { identityOf } from '../rows/origin.ts';
+import { identityOf, isRestoredJob } from '../rows/origin.ts';
 import { isRefusal, looksLikeOutage, suspicionsAfter } from './outage.ts';
 import { attemptsOf, idOf, timeOf, type AttemptError, type Envelope } from '../rows/rows.ts';
 
@@ -69,7 +69,7 @@ export class DeadLetterHook {
     try {
       // Not `setOrigin`: a dead letter that is retried can come here again.
       const cause = `${identityOf(this.#consumer.keys.name, envelope)} dead`;
-      const scope = { router: this.#consumer.router, causeIn: () => cause };
+      const scope = { router: this.#consumer.router, causeIn: () => cause, wasRestored: isRestoredJob(envelope) };
       await this.#consumer.inOwnContext(() => withOrigin(scope, () => listener(tx, deadLetterOf(envelope))));
     } finally {
       isRunning = false;

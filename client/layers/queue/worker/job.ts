@@ -10,7 +10,7 @@ import type { Consumer } from './consumer.ts';
 import type { Failures, Fault } from './failures.ts';
 import { isCancellation, jobCancelled, leaseLost } from './lease.ts';
 import { keepingScopes, withOrigin } from '../rows/handler-origin.ts';
-import { causeOfJobs, identityOf, ownerOf, type Cause, type Start } from '../rows/origin.ts';
+import { causeOfJobs, identityOf, isRestoredJob, ownerOf, type Cause, type Start } from '../rows/origin.ts';
 import { AttemptRounds } from '../rows/rounds.ts';
 import {
   clusterAnswers,
@@ -120,7 +120,7 @@ export class JobRun<Message> {
   /** The id that `onError` gets. */
   subject: string;
   /** Stored in the message if the attempt ends with `RetryLater`. */
-  readonly forRetry: { batchMax?: number } = {};
+  readonly forRetry: { batchMax?: number; wasDeferred?: true } = {};
   /** The `RetryLater` that ends the attempt is the worker's, so the next attempt repeats this one. */
   staysInRound = false;
   #knownRounds: AttemptRounds | undefined;
@@ -207,9 +207,9 @@ export class JobRun<Message> {
     ));
   }
 
-  withOrigin<R>(cause: string, fn: () => R): Promise<Awaited<R>> {
+  withOrigin<R>(cause: string, wasRestored: boolean | undefined, fn: () => R): Promise<Awaited<R>> {
     const causeIn = (round: number): Cause => `${cause} ${round}`;
-    return withOrigin({ router: this.consumer.router, causeIn, roundsOf: () => this.#rounds }, fn);
+    return withOrigin({ router: this.consumer.router, causeIn, wasRestored, roundsOf: () => this.#rounds }, fn);
   }
 
   /** `withOrigin` for the handler of a job or batch. */
@@ -229,7 +229,7 @@ export class JobRun<Message> {
       const owner = start && ownerOf(start, envelopes);
       return ((owner && runs[envelopes.indexOf(owner)]) ?? oldest).#rounds;
     };
-    return withOrigin({ router: consumer.router, causeIn, roundsOf }, fn);
+    return withOrigin({ router: consumer.router, causeIn, roundsOf, wasRestored: envelopes.some(isRestoredJob) }, fn);
   }
 
   cancel(): void {
@@ -312,7 +312,7 @@ export class JobRun<Message> {
   /** Decodes a message or a saga's input. Another version of the program may have a schema that accepts it. */
   decode<Value>(queue: Queue<Value, unknown>, id: string, body: Uint8Array): Value {
     try {
-      return decodeMessage(queue, id, body);
+      return decodeMessage(this.consumer.router, queue, id, body);
     } catch (error) {
       if (codeOf(error) === 'value-invalid') this.#isAtFault = this.#context.onInvalid();
       throw error;

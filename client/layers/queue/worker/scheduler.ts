@@ -1,4 +1,5 @@
 /** Enqueues the jobs of a queue's schedules. One transaction enqueues a job and advances its schedule, so all consumers may try. */
+import { without } from '../../../wire/without.ts';
 import { DtpError } from '../../../wire/errors.ts';
 import type { Transaction } from '../../transaction.ts';
 import { Wakeup, type Consumer } from './consumer.ts';
@@ -144,6 +145,7 @@ export class Scheduler {
           body,
           id,
           scheduledFor: nextAt,
+          ...(schedule.wasRestored && { wasRestored: schedule.wasRestored }),
           origin: identityOfOccurrence(this.#consumer, id, nextAt, seed),
           ...(priority !== 0 && { priority }),
           ...(overlap !== undefined && { orderBy: `schedule:${name}` }),
@@ -152,7 +154,7 @@ export class Scheduler {
       }
       nextAt = occurrenceAfter(schedule, isMissed ? nowMs - missedAfterMs : nextAt);
     }
-    return { ...schedule, nextAt };
+    return { ...(nextAt > nowMs ? without(schedule, 'wasRestored') : schedule), nextAt };
   }
 
   async #update(

@@ -1,0 +1,71 @@
+/** An older worker's schema lacks a field that a newer sender has stored. */
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { queue, saga, workflow } from '../../../client/index.ts';
+import { warningsOf, withRun } from './helpers.ts';
+
+const line = z.object({ cents: z.number() });
+const [older, newer] = [z.array(line), z.array(line.extend({ currency: z.string() }))];
+const sent = [{ cents: 450, currency: 'CHF' }];
+const fast = { backoffMs: 50, onError() {} };
+const waiting = { ...fast, invalidMessages: 'wait' };
+const enqueue = (tx) => tx.enqueue(queue('q', newer), sent);
+const order = (see, options) => saga('s', [{ name: 'pay', action: ({ input }) => see(input) }], options);
+
+describe.each([
+  [
+    'job',
+    enqueue,
+    (db, see, schema, options) => db.work(queue('q', schema, options), (job) => see(job.message), waiting),
+  ],
+  [
+    'relayed message',
+    enqueue,
+    (db, see, schema, options) =>
+      db.relay(queue('q', schema, options), ([each]) => see(each.message), { onError() {} }),
+  ],
+  [
+    'saga',
+    (tx) => tx.startSaga(order(), sent),
+    (db, see, schema, options) => db.runSaga(order(see, { schema, ...options }), waiting),
+  ],
+  [
+    'run',
+    (tx) => tx.startWorkflow('w', sent),
+    (db, see, schema, options) =>
+      db.runWorkflow(
+        workflow('w', (_wf, input) => see(input), { schema, ...options }),
+        fast,
+      ),
+  ],
+  [
+    'signal',
+    (tx) => tx.signal('w', tx.startWorkflow('w', null), 'x', sent),
+    (db, see, x, options) =>
+      db.runWorkflow(
+        workflow('w', (wf) => wf.receive('x').then(see), { signals: { x }, ...options }),
+        fast,
+      ),
+  ],
+])('a %s', (_what, send, work) => {
+  it.each([
+    [undefined, [{ cents: 450 }], [expect.stringContaining('removes the field 0.currency')]],
+    ['drop', [{ cents: 450 }], []],
+    ['refuse', sent, []],
+  ])('with unknownFields: %s arrives as %j', (unknownFields, value, expected) =>
+    withRun(async ({ db, sleep, until }) => {
+      const [seen, warnings] = [[], warningsOf(db)];
+      const start = (schema) => work(db, (each) => seen.push(each), schema, { unknownFields });
+      await db.transaction(send);
+      const worker = start(older);
+      await sleep(500).then(() => worker.stop());
+      start(newer);
+      await until(() => seen.length > 0);
+      expect([seen, warnings]).toEqual([[value], expected]);
+    }),
+  );
+});
+
+it('refuses another value of the option', () => {
+  expect(() => queue('q', older, { unknownFields: 'keep' })).toThrow('refuse or drop');
+});
