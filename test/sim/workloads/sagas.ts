@@ -32,11 +32,17 @@ function transfer(client: Client, consumers: Consumers, calls: Set<string>): Sag
       tx.set(key, [...((await tx.get<number[] | undefined>(key)) ?? []), amount]);
     });
   };
+  /** Some actions take effect and lose their answer before they are refused. */
+  const fail = (step: StepContext<Input>, amount: number): never => {
+    if (step.attempt > 1 || client.random.chance(0.5)) throw new PermanentError();
+    calls.add(`${step.sagaId} ${amount}`);
+    throw new Flaky();
+  };
   return saga<Input>(
     'transfer',
     steps.map((amount, i) => ({
       name: `step ${i}`,
-      action: (step) => (step.input.failsAt === i ? Promise.reject(new PermanentError()) : apply(step, amount)),
+      action: (step) => (step.input.failsAt === i ? fail(step, amount) : apply(step, amount)),
       compensate: (step) => apply(step, -amount),
     })),
   );
