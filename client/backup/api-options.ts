@@ -80,8 +80,17 @@ export const checks = {
   backup: { ...series, since: checkedOnUse, at },
   schedule,
   continuous,
-  open: { ...continuous, target: checkedOnUse, waitMs, drill: flagOf, pauseWork: flagOf },
-  restore: { ...store, at, run: count, requireConfirmedTime: flagOf, access: flagOf, drill: flagOf, pauseWork: flagOf },
+  open: { ...continuous, target: checkedOnUse, waitMs, requireCleanEnd: flagOf, drill: flagOf, pauseWork: flagOf },
+  restore: {
+    ...store,
+    at,
+    run: count,
+    requireConfirmedTime: flagOf,
+    requireCleanEnd: flagOf,
+    access: flagOf,
+    drill: flagOf,
+    pauseWork: flagOf,
+  },
 } satisfies Record<string, Checks>;
 
 export function checkAll(what: string, options: object, known: Checks): void {

@@ -87,6 +87,8 @@ export interface OpenBackupOptions extends Partial<ContinuousBackupOptions> {
   target: string | URL;
   /** How long to wait for the series' owner to stop; by default 120,000. */
   waitMs?: number | undefined;
+  /** Rejects with `backup-refused` instead of restoring the last state of a writer that did not stop cleanly. */
+  requireCleanEnd?: boolean | undefined;
   /** Restores without waiting for the owner, and never writes to the series. */
   drill?: boolean | undefined;
   /** If `open` restores, it pauses all queues, schedules, sagas and workflows until `db.queues.resumeAll()`. */
@@ -105,6 +107,8 @@ export interface RestoreOptions extends BackupStoreOptions {
   at?: number | Date | undefined;
   /** Rejects with `backup-refused` if `at` is a time that the store's clock does not confirm. */
   requireConfirmedTime?: boolean | undefined;
+  /** Rejects with `backup-refused` instead of restoring the last state of a writer that did not stop cleanly. */
+  requireCleanEnd?: boolean | undefined;
   /** Restores from this run and its ancestors, also if another database has taken the series over since. */
   run?: number | undefined;
   /** Marks the database as a rehearsal, which never becomes the owner of a series. */

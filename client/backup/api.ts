@@ -250,7 +250,7 @@ export function startUp(router: Router, options: OpenBackupOptions): Promise<voi
 
 export function restore(router: Router, location: unknown, options: RestoreOptions): Promise<RestoreResult> {
   checkAll('restore', options, checks.restore);
-  const { at, run, requireConfirmedTime, access, drill, pauseWork, onNote = ignore } = options;
+  const { at, run, requireConfirmedTime, requireCleanEnd, access, drill, pauseWork, onNote = ignore } = options;
   let [hasBegun, hasWritten] = [false, false];
   const onProgress: RestoreOptions['onProgress'] = (work) => {
     hasWritten ||= work.what === 'restoring';
@@ -263,6 +263,7 @@ export function restore(router: Router, location: unknown, options: RestoreOptio
         at,
         run,
         requireConfirmedTime,
+        requireCleanEnd,
         access,
         drill,
         pauseWork,

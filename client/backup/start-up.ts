@@ -10,6 +10,7 @@ import { restoreRecord } from './stream/records.ts';
 
 export interface StartUpOptions extends ContinuousOptions {
   readonly waitMs?: number | undefined;
+  readonly requireCleanEnd?: boolean | undefined;
   readonly drill?: boolean | undefined;
   readonly pauseWork?: boolean | undefined;
 }
@@ -70,6 +71,7 @@ export class StartUp {
         const records = await restoreAtOpen(job, cluster, {
           isDrill: this.#options.drill === true,
           pausesWork: this.#options.pauseWork === true,
+          requireCleanEnd: this.#options.requireCleanEnd === true,
           untilMs: this.#untilMs,
           own,
           isReady: () => this.#isReady,

@@ -26,6 +26,7 @@ import type { Target } from '../target.ts';
 export interface Opening {
   readonly isDrill: boolean;
   readonly pausesWork: boolean;
+  readonly requireCleanEnd: boolean;
   /** The end of the wait for the owner of the series. */
   readonly untilMs: number;
   /** Streams the changes while the lock is held. */
@@ -158,7 +159,7 @@ async function drill(job: Job, cluster: RawCluster): Promise<void> {
 async function fill(job: Job, cluster: RawCluster, opening: Opening): Promise<void> {
   const { target, onNote } = job;
   const restoreAndOwn = async (held: Job): Promise<void> => {
-    await restoreHeld(held, cluster);
+    await restoreHeld(held, cluster, opening);
     if (!(await stateOf(job, cluster)).records.isDrill) await opening.own(held.target);
   };
   let [hasWaited, siblingUntilMs] = [false, -Infinity];
@@ -196,16 +197,17 @@ async function fill(job: Job, cluster: RawCluster, opening: Opening): Promise<vo
 }
 
 /** The job's target holds the stream's lock. */
-async function restoreHeld(job: Job, cluster: RawCluster): Promise<void> {
+async function restoreHeld(job: Job, cluster: RawCluster, opening: Opening): Promise<void> {
   const { target } = job;
   const catalog = await Catalog.of(target.folder());
   await checkUnreserved(target, catalog, []);
   // A writer of 0.4.0 knows only the lock for backups.
   if (catalog.runs.length === 0 && !target.holds('backup'))
-    return withLock(job, (held) => restoreHeld(held, cluster), { waits: false });
+    return withLock(job, (held) => restoreHeld(held, cluster, opening), { waits: false });
   const { stage, plan } = await stateOf(job, cluster);
   if (stage === 'empty' && plan?.isDrill !== true && (await catalog.isEmpty())) return startEmpty(job, cluster);
-  while (!(await alone(target.options, () => restore(job, false)))) await pause(target, pollMs);
+  while (!(await alone(target.options, () => restore(job, false, opening.requireCleanEnd))))
+    await pause(target, pollMs);
 }
 
 /** This is right at the very first start, and a disaster after a typing error, so it is never silent. */
@@ -218,7 +220,7 @@ async function startEmpty(job: Job, cluster: RawCluster): Promise<void> {
   cluster.calls.router.environment.warn?.(`open: ${message}`);
 }
 
-function restore(job: Job, asDrill: boolean): Promise<void> {
+function restore(job: Job, asDrill: boolean, requireCleanEnd = false): Promise<void> {
   const { target, onNote } = job;
   return job.connect(target.signal, async (cluster, onProgress) => {
     const { stage, plan, records } = await stateOf(job, cluster);
@@ -226,7 +228,12 @@ function restore(job: Job, asDrill: boolean): Promise<void> {
     const isDrill = asDrill || plan?.isDrill === true;
     if (stage !== 'loaded') await closeIfEmpty(cluster);
     await target.keepingDownloads(async (source) => {
-      const picked = await pickFor({ ...job, target: source }, cluster, { stage, plan, isDrill }, onProgress);
+      const picked = await pickFor(
+        { ...job, target: source },
+        cluster,
+        { stage, plan, isDrill, requireCleanEnd },
+        onProgress,
+      );
       await planIfClosing(cluster, { isDrill, isOfOpen: true, ...placeOf(picked) });
       if (stage === 'loaded' && records.source?.endsWith(momentId(picked.manifest)) === true)
         return finishRestore(cluster, picked);
@@ -252,11 +259,11 @@ function restore(job: Job, asDrill: boolean): Promise<void> {
 async function pickFor(
   { target, onNote }: Job,
   cluster: RawCluster,
-  { stage, plan, isDrill }: Omit<State, 'records'> & { isDrill: boolean },
+  { stage, plan, isDrill, requireCleanEnd }: Omit<State, 'records'> & Pick<Opening, 'isDrill' | 'requireCleanEnd'>,
   onProgress: OnProgress,
 ): Promise<Picked> {
   const pick = (place?: Pick<RestorePlan, 'run' | 'at'>): Promise<Picked> =>
-    pickMoment(target.folder(), place?.at, { run: place?.run, onProgress, onNote });
+    pickMoment(target.folder(), place?.at, { run: place?.run, requireCleanEnd, onProgress, onNote });
   if (stage === 'loaded') return pick(plan);
   const known = await markOf(cluster);
   if (known === undefined || (await loadStateOf(cluster)).phase !== 'loading') return pick();

@@ -40,7 +40,10 @@ export function restoreFrom(
   cluster: RawCluster,
   target: Target,
   options: RestoreOptions &
-    Pick<PickOptions, 'run' | 'requireConfirmedTime'> & { at?: At | undefined; onPicked?: () => void },
+    Pick<PickOptions, 'run' | 'requireConfirmedTime' | 'requireCleanEnd'> & {
+      at?: At | undefined;
+      onPicked?: () => void;
+    },
 ): Promise<{ picked: Picked; restored: Restored }> {
   const unlessAbsent = async (error: unknown): Promise<never> => {
     await afterFailure(cluster, error, options);

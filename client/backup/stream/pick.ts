@@ -20,6 +20,8 @@ export interface PickOptions {
   readonly run?: number | string | undefined;
   /** Refuses a time that the store's clock does not confirm. */
   readonly requireConfirmedTime?: boolean | undefined;
+  /** Refuses the last moment of a run that did not end cleanly, unless `at` is its version. */
+  readonly requireCleanEnd?: boolean | undefined;
   /** Reads what the caller needs, so that damage leads to another base. By default everything is verified. */
   readonly check?: (backup: Backup) => Promise<unknown>;
   /** With it, a moment after the last heartbeat of a live writer waits for the next one. */
@@ -64,9 +66,11 @@ async function pickWithin(attempts: number, series: Folder, at: At | undefined, 
       located.cut.at,
       runPattern.test(located.cut.branch) ? parseInt(located.cut.branch) : undefined,
     );
+  const ending = located === null ? undefined : await warningOfEnd(catalog, located);
+  if (ending !== undefined && options.requireCleanEnd === true && typeof at !== 'number') throw uncleanEnd(ending);
   const built = located && (await build(catalog, located, options));
   if (built instanceof Backup) {
-    const warnings = [await warningOfEnd(catalog, located as Located), doubt && `${doubt} ${confirmationAdvice}`];
+    const warnings = [ending, doubt && `${doubt} ${confirmationAdvice}`];
     return Object.assign(built, { warning: warnings.filter(Boolean).join(' ') || undefined });
   }
   // The writer may have pruned the base meanwhile.
@@ -117,6 +121,15 @@ async function warningOfEnd(catalog: Catalog, { cut, point }: Located): Promise<
   return (
     `The backup in ${catalog.series.path} did not end cleanly: a process on ${branch?.start?.host ?? 'another machine'} ` +
     `was killed, could not store its last changes, or is still running. Writes after ${point.time} may be missing.`
+  );
+}
+
+function uncleanEnd(warning: string): BackupFault {
+  const advice =
+    'If that machine still has its directory, start it again. To accept the loss, restore once without this option.';
+  return new BackupFault(
+    'refused',
+    (option) => `nothing was restored, because ${option('requireCleanEnd')} is set. ${warning} ${advice}`,
   );
 }
 

@@ -14,6 +14,7 @@ import { endpointOption, targetAt } from './location.ts';
 
 interface Options extends ConnectionOptions {
   readonly at?: number | Date;
+  readonly requireCleanEnd?: boolean;
   readonly requireConfirmedTime?: boolean;
   readonly run?: number;
   readonly access?: boolean;
@@ -43,6 +44,7 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       .argument('<directory>', 'a backup, or a series (its newest state is used)')
       .addOption(atOption('restore this moment of a continuous backup, or else the newest backup up to it'))
       .addOption(confirmedTimeOption())
+      .option('--require-clean-end', 'refuse the last state of a writer that did not stop cleanly')
       .addOption(runOption())
       .option('--drill', 'mark the database as a rehearsal, which never becomes the owner of a series')
       .option('--pause-work', 'pause all queues, schedules, sagas and workflows before any worker sees them')
@@ -50,7 +52,7 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       .addOption(endpointOption())
       .addHelpText('after', help),
   ).action(async (directory: string, options: Options) => {
-    const { at, run, requireConfirmedTime, drill, pauseWork, access = false, json = false } = options;
+    const { at, run, requireConfirmedTime, requireCleanEnd, drill, pauseWork, access = false, json = false } = options;
     const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
     const target = await targetAt(directory, options);
     const existing = { ...options, createsData: false, timeout: Math.min(options.timeout, closingMs) };
@@ -62,7 +64,14 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       const picked = await withProgress(terminal, options, async (onProgress) => {
         if ((await contentOf(source.folder())).length > 0)
           await ifExists((cluster) => closeForRestore(cluster, options));
-        return pickMoment(source.folder(), at, { run, requireConfirmedTime, target, onProgress, onNote });
+        return pickMoment(source.folder(), at, {
+          run,
+          requireConfirmedTime,
+          requireCleanEnd,
+          target,
+          onProgress,
+          onNote,
+        });
       }).catch(async (error: unknown) => {
         await ifExists((cluster) => afterFailure(cluster, error, options));
         throw error;

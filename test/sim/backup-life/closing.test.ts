@@ -90,6 +90,21 @@ it.each(['closed', 'killed'])('the next machine warns if the last one was not cl
   expect(/warning: .*did not end cleanly/.test(fresh.messages.join())).toBe(how === 'killed');
 });
 
+it.each(['closed', 'killed'])('with requireCleanEnd, the next machine opens only after a close: %s', async (how) => {
+  const { owner, boot, settle } = await production();
+  await (how === 'closed' ? owner.close() : owner.host.crash());
+  const fresh = await boot('fresh');
+  const opening = settle(fresh.open({ requireCleanEnd: true }));
+  if (how === 'closed') return opening;
+  await expect(opening).rejects.toThrow('did not end cleanly');
+  await settle((await owner.boot()).open({ requireCleanEnd: true }));
+  await settle(owner.db.set('later', 1));
+  await owner.close();
+  fresh.host.crash();
+  await settle((await fresh.boot()).open({ requireCleanEnd: true }));
+  expect(await settle(fresh.db.get('later'))).toBe(1);
+});
+
 it.each(['closed', 'killed'])('a restore warns if a standby was not closed after the writer: %s', async (how) => {
   const site = await production();
   const { owner, store, settle } = site;

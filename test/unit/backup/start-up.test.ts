@@ -88,6 +88,7 @@ it('flushBackup works in a handle without the option, and a restore of a running
   const [worker, copy] = [await opened(at('flushed')), await opened()];
   await worker.set('paid', 1);
   await worker.flushBackup();
+  await expect(copy.restore(target, { requireCleanEnd: true })).rejects.toMatchObject({ code: 'backup-refused' });
   expect((await copy.restore(target, { onNote, drill: true })).warning).toContain('not end cleanly');
   expect([await copy.get('paid'), onNote.mock.calls.join()]).toEqual([1, expect.stringContaining('not end cleanly')]);
   await expect(worker.flushBackup({ timeout: 1 } as never)).rejects.toMatchObject({ code: 'invalid-argument' });
