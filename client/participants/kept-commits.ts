@@ -24,8 +24,13 @@ export function keptNameOf(branch: string): string {
   return branch.slice(-22).replaceAll(/[^0-9a-z]/g, '-');
 }
 
+const prefixAt = (ms: number): string => keptPrefix + ms.toString(36).padStart(9, '0');
+const clockErrorMsMax = 3_600_000;
+
+/** The first row that can have been written since this time. */
+export const keptSince = (ms: number, forMs: number): string => prefixAt(Math.max(0, ms + forMs - clockErrorMsMax));
+
 export function keptCommits(branches: readonly string[], nowMs: number, forMs: number): KeptCommits {
-  const prefixAt = (ms: number): string => keptPrefix + ms.toString(36).padStart(9, '0');
   const rows: string[] = [];
   for (let start = 0; start < branches.length; start += branchesPerRow)
     rows.push(
@@ -47,7 +52,7 @@ export function keepingSql(table: string, { rows, expiredBefore }: KeptCommits):
   return `${prune}; INSERT INTO ${table} VALUES ${rows.map((row) => `('${row}')`).join()} ON CONFLICT DO NOTHING`;
 }
 
-export function isKeptSql(table: string, branch: string): string {
-  const range = `branch >= '${keptPrefix}' AND branch < '${keptEnd}'`;
+export function isKeptSql(table: string, branch: string, from = keptPrefix): string {
+  const range = `branch >= '${from}' AND branch < '${keptEnd}'`;
   return `SELECT 1 FROM ${table} WHERE ${range} AND branch LIKE '%${keptNameOf(branch)}%' LIMIT 1`;
 }

@@ -13,6 +13,8 @@ export interface OrmNested {
 
 export interface Lender<Connection> {
   readonly hooks: CommitHooks | undefined;
+  /** The participant has the option `strict`. */
+  readonly isStrict: boolean | undefined;
   /** The same connection for another borrower. See savepoints.ts. */
   borrow(): Connection;
   /** The same connection for the transaction of an ORM. An isolation level that the branch cannot give is refused. */

@@ -5,6 +5,7 @@ import type { ClientSession, Collection, MongoClient, MongoError, TransactionOpt
 import { participantError, recoveryOptionNames } from '../layers/join/participant.ts';
 import type { BranchOrigin, Participant, RecoveryOptions } from '../layers/join/participant.ts';
 import { invalid, refuseUnknown } from '../options.ts';
+import { PoolWatch, untracked } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
 import { keptEnd, keptNameOf, keptPrefix, type KeepCommits } from './kept-commits.ts';
 import { defaultTable, markerLockTimeoutMs, poolExhausted } from './sql-driver.ts';
@@ -19,9 +20,11 @@ export interface MongodbOptions extends RecoveryOptions {
   database?: string | undefined;
   /** By default `dtp_branches`. */
   collection?: string | undefined;
+  /** Refuses an operation without the joined session inside the function. By default that only warns. */
+  strict?: boolean | undefined;
 }
 
-const optionNames = { name: true, database: true, collection: true, ...recoveryOptionNames } as const;
+const optionNames = { name: true, database: true, collection: true, strict: true, ...recoveryOptionNames } as const;
 
 type Markers = Collection<{ _id: string; value?: string }>;
 
@@ -57,9 +60,15 @@ export function mongodb(client: MongoClient, options: MongodbOptions): Participa
     if (value !== undefined && (typeof value !== 'string' || value === '')) throw invalid(option, 'a name', value);
   const settings = unpreparedSettingsOf(others);
   const markers: Markers = client.db(database).collection(collection, { readPreference: 'primary', writeConcern });
-  const connect = async (): Promise<MongoConnection> => new MongoConnection(client, markers, settings.name);
+  // The driver starts a session for each operation that has none.
+  const watch = PoolWatch.of(client, 'startSession', `participant "${settings.name}"`);
+  const connect = async (): Promise<MongoConnection> =>
+    withoutTracking(watch.exempt(() => new MongoConnection(client, markers, settings.name)));
   const driver: SqlDriver<ClientSession> = {
-    connect,
+    async connect() {
+      watch.joined(settings.strict);
+      return connect();
+    },
     connectForRecovery: connect,
     isTransient: (error) => (error as MongoError | null)?.hasErrorLabel?.('TransientTransactionError') === true,
     isCopy,
@@ -67,6 +76,18 @@ export function mongodb(client: MongoClient, options: MongodbOptions): Participa
     noConnection: () => poolExhausted(settings.name, 'maxPoolSize', client.options.maxPoolSize),
   };
   return new SqlParticipant(driver, settings);
+}
+
+/** The participant's own operations run in the async context of the function that joins. */
+function withoutTracking(connection: MongoConnection): MongoConnection {
+  return new Proxy(connection, {
+    get(_, name) {
+      const value: unknown = Reflect.get(connection, name);
+      return typeof value === 'function'
+        ? (...args: unknown[]): unknown => untracked(() => value.apply(connection, args))
+        : value;
+    },
+  });
 }
 
 /** The UUID is missing for a user who may not list collections. */
@@ -165,8 +186,8 @@ class MongoConnection extends UnpreparedConnection implements SqlConnection<Clie
     ]);
   }
 
-  async remembersCommit(branch: string): Promise<boolean> {
-    const isKept = { $gte: keptPrefix, $lt: keptEnd, $regex: keptNameOf(branch) };
+  async remembersCommit(branch: string, from = keptPrefix): Promise<boolean> {
+    const isKept = { $gte: from, $lt: keptEnd, $regex: keptNameOf(branch) };
     return ((await this.#markers.findOne({ _id: branch })) ?? (await this.#markers.findOne({ _id: isKept }))) !== null;
   }
 

@@ -7,6 +7,7 @@ import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { isMarkedForRollback, joinedMysql, notInThisState, type JoinedMysql } from './mysql/client.ts';
 import { Semisync } from './mysql/durability.ts';
+import { EngineCheck } from './mysql/engines.ts';
 import { ReservePool } from './mysql/pool.ts';
 import { inertText } from './mysql/reads.ts';
 import {
@@ -63,6 +64,7 @@ const lockWithoutWaiting = /\b(?:for\s+update|for\s+share|in\s+share\s+mode)\W+(
 class MysqlDriver implements SqlDriver<JoinedMysql> {
   readonly settings: SqlSettings;
   readonly semisync: Semisync;
+  readonly engines: EngineCheck;
   /** With its database once it is known, so that a later USE does not matter. */
   table: string;
   readonly #pool: Pool;
@@ -74,12 +76,13 @@ class MysqlDriver implements SqlDriver<JoinedMysql> {
     this.#reserve = new ReservePool(pool);
     this.#watch = PoolWatch.of(pool.pool ?? pool, 'getConnection', `participant "${settings.name}"`);
     this.settings = settings;
-    this.semisync = new Semisync(settings.name);
+    this.semisync = new Semisync(settings.name, settings.strict);
+    this.engines = new EngineCheck(settings);
     this.table = settings.table;
   }
 
   async connect(): Promise<SqlConnection<JoinedMysql>> {
-    this.#watch.joined();
+    this.#watch.joined(this.settings.strict);
     return new MysqlConnection(await this.#watch.exempt(() => this.#pool.getConnection()), this);
   }
 
@@ -140,6 +143,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
       this.#driver.table = `${this.#connection.escapeId(database)}.${this.#driver.table}`;
     await this.#useMarkerSettings();
     await this.#driver.semisync.readSettings((sql) => this.#rows(sql));
+    this.#driver.engines.expire();
     // A branch must not be prepared by a user who could never recover it.
     await this.prepared();
     return this.#onMarkers(async () => {
@@ -162,6 +166,8 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   async begin(branch: string, lockTimeoutMs: number, limitMs: number): Promise<void> {
     const seconds = Math.max(1, Math.round(lockTimeoutMs / 1_000));
     const idleSeconds = `CAST(LEAST(@@wait_timeout, ${Math.ceil(limitMs / 1_000)}) AS UNSIGNED)`;
+    this.#driver.semisync.beforeBranch();
+    await this.#driver.engines.beforeBranch((sql) => this.#rows(sql));
     await this.#restoreSession();
     // The named lock lets another connection find this one, also through a proxy.
     this.#undo.set('lock', `@dtp_lock = RELEASE_LOCK(${literal(branch)})`);
@@ -180,10 +186,11 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   }
 
   handle(guard: Guard): JoinedMysql {
-    const { isolation, sharedSnapshot } = this.#driver.settings;
+    const { isolation, sharedSnapshot, strict } = this.#driver.settings;
     return joinedMysql(this.#connection, guard, {
       isolation,
       sharedSnapshot,
+      strict,
       owner: this.#driver,
       spare: this.#driver.spare,
       beginAgain: (level) => this.abort(this.#branch).then(() => this.#start(this.#branch, level)),
@@ -317,6 +324,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   async #reportLeftovers(branch: string, { warningStatus }: ResultSetHeader): Promise<void> {
     const warnings = warningStatus > 0 ? await this.#rows('SHOW WARNINGS') : [];
     if (!warnings.some(([, code]) => Number(code) === errors.incompleteRollback)) return;
+    this.#driver.engines.expire();
     const problem = `branch ${branch} was rolled back, but its changes of a table without transactions, such as MyISAM, remain.`;
     const advice =
       'A retry repeats them. Correct the data, and convert the table with ALTER TABLE ... ENGINE = InnoDB.';

@@ -86,7 +86,7 @@ class PostgresDriver implements SqlDriver<JoinedPostgres> {
   }
 
   async connect(): Promise<SqlConnection<JoinedPostgres>> {
-    this.#watch.joined();
+    this.#watch.joined(this.settings.strict);
     return new PostgresConnection(await this.#watch.exempt(() => this.#pool.connect()), this);
   }
 
@@ -298,8 +298,8 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
     return this.#markers.delete(branches, keep);
   }
 
-  remembersCommit(branch: string): Promise<boolean> {
-    return this.#markers.remembers(branch);
+  remembersCommit(branch: string, from?: string): Promise<boolean> {
+    return this.#markers.remembers(branch, from);
   }
 
   flush(branch: string): Promise<void> {

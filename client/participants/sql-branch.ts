@@ -14,6 +14,7 @@ const attemptsBeforeRefusal = 8;
 export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   readonly handle: Handle;
   readonly session: string | undefined;
+  readonly isStrict: boolean;
   instance: string | undefined;
   checkEnd?: () => void;
   readonly #owner: Pick<Participant, 'pending'>;
@@ -30,7 +31,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   #refusal: DtpError | null = null;
 
   constructor(
-    owner: Pick<Participant, 'name' | 'decides' | 'pending'>,
+    owner: Pick<Participant, 'name' | 'decides' | 'pending'> & { readonly isStrict: boolean },
     name: string,
     driver: SqlDriver<Handle>,
     connection: SqlConnection<Handle>,
@@ -39,6 +40,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
     this.#owner = owner;
     this.#participant = owner.name;
     this.#decides = owner.decides === true;
+    this.isStrict = owner.isStrict;
     this.session = connection.session;
     this.#name = name;
     this.#driver = driver;

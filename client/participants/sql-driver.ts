@@ -50,8 +50,8 @@ export interface SqlConnection<Handle> {
   /** Up to `markerBatch` committed markers in this range of names. */
   markersBetween?(from: string, to: string): Promise<string[]>;
   deleteMarkers(branches: readonly string[], keep?: KeepCommits): Promise<void>;
-  /** Whether the branch has a marker, or is among the kept commits. */
-  remembersCommit?(branch: string): Promise<boolean>;
+  /** Whether the branch has a marker, or is among the kept commits from the row `from` on. */
+  remembersCommit?(branch: string, from?: string): Promise<boolean>;
   /** Waits until all that the server shows of the branch would survive a failover. */
   flush?(branch: string): Promise<void>;
   /** Asks the server to end the running statement, which would outlive the connection. `destroy` follows. */
@@ -64,6 +64,8 @@ export interface SqlConnection<Handle> {
 /** Every statement of the application goes through it. */
 export interface Guard {
   readonly hooks?: CommitHooks | undefined;
+  /** The participant has the option `strict`. */
+  readonly isStrict?: boolean;
   /** Throws unless the branch is open. */
   check(): void;
   after(delayMs: number, action: () => void): { cancel(): void };

@@ -14,10 +14,11 @@ import {
 } from '../layers/join/participant.ts';
 import type { Branch, BranchContext, BranchOrigin, Decision, Ending, Participant } from '../layers/join/participant.ts';
 import { boundedInteger, flagOf, invalid, refuseUnknown } from '../options.ts';
+import { trackAllFunctions } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { messageOf } from '../wire/message-of.ts';
-import { keptCommits, type KeepCommits } from './kept-commits.ts';
+import { keptCommits, keptSince, type KeepCommits } from './kept-commits.ts';
 import { SqlBranch } from './sql-branch.ts';
 import { defaultTable, markerBatch, type SqlConnection, type SqlDriver } from './sql-driver.ts';
 
@@ -33,6 +34,8 @@ export interface SqlOptions extends RecoveryOptions {
   isolation?: (typeof isolationLevels)[number] | undefined;
   /** Above read committed, lets transactions that expect a pool read the branch's snapshot. By default they see current rows or fail. */
   sharedSnapshot?: boolean | undefined;
+  /** Refuses what could break atomicity or isolation, such as use of the pool inside the function. By default that only warns. */
+  strict?: boolean | undefined;
   /** A statement waits between half of this time and all of it for a lock. Then the transaction runs again. By default 2,000. */
   lockTimeoutMs?: number | undefined;
   /** The table of marker rows, optionally with its schema. It is created if it is missing. */
@@ -43,6 +46,7 @@ export interface SqlSettings extends RecoveryOptions {
   readonly name: string;
   readonly isolation: SqlOptions['isolation'];
   readonly sharedSnapshot: boolean;
+  readonly strict: boolean;
   readonly lockTimeoutMs: number;
   readonly table: string;
   readonly isDefaultTable: boolean;
@@ -53,6 +57,7 @@ const optionNames: Record<keyof SqlOptions, true> = {
   name: true,
   isolation: true,
   sharedSnapshot: true,
+  strict: true,
   lockTimeoutMs: true,
   table: true,
   ...recoveryOptionNames,
@@ -70,6 +75,7 @@ export function sqlSettingsOf(options: SqlOptions): SqlSettings {
     name: checkName(name),
     isolation,
     sharedSnapshot: flagOf('sharedSnapshot', options.sharedSnapshot),
+    strict: flagOf('strict', options.strict),
     lockTimeoutMs,
     table,
     isDefaultTable: options.table === undefined,
@@ -95,8 +101,10 @@ export function unpreparedSettingsOf(options: Omit<SqlOptions, 'isolation'>): Sq
 export class SqlParticipant<Handle> implements Participant<Handle> {
   readonly name: string;
   readonly decides: boolean;
+  readonly isStrict: boolean;
   readonly #driver: SqlDriver<Handle>;
   readonly #lockTimeoutMs: number;
+  readonly #keepMs: number;
   readonly #keep: KeepCommits | undefined;
   #identity: string | undefined;
   /** By the identity of each marker table. */
@@ -106,8 +114,11 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
     Object.assign(this, recoveryOptionsOf(others));
     this.name = name;
     this.decides = others.decides === true;
+    this.isStrict = others.strict;
+    if (this.isStrict) trackAllFunctions();
     this.#driver = driver;
     const { keepDecisionsMs = keepDecisionsMsDefault } = others;
+    this.#keepMs = keepDecisionsMs;
     this.#keep = this.decides ? (branches, nowMs) => keptCommits(branches, nowMs, keepDecisionsMs) : undefined;
     this.#lockTimeoutMs = lockTimeoutMs;
   }
@@ -171,9 +182,10 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
     return this.#isCopy(origin, this.#instances.get(origin.identity));
   }
 
-  async remembersCommit(branch: string): Promise<boolean> {
+  async remembersCommit(branch: string, sinceMs?: number): Promise<boolean> {
+    const from = sinceMs === undefined ? undefined : keptSince(sinceMs, this.#keepMs);
     await this.identity();
-    return this.#use((connection) => connection.remembersCommit?.(branch) ?? connection.hasMarker(branch));
+    return this.#use((connection) => connection.remembersCommit?.(branch, from) ?? connection.hasMarker(branch));
   }
 
   /** Also reads the identity again, in case the pool now leads to another database. */

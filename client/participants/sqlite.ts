@@ -21,7 +21,7 @@ import { preventWaits, watchDriverOf } from './sqlite/waits.ts';
 import { UnpreparedConnection } from './unprepared.ts';
 
 export type { SqliteDatabase };
-export type SqliteOptions = Omit<SqlOptions, 'isolation' | 'sharedSnapshot'>;
+export type SqliteOptions = Omit<SqlOptions, 'isolation' | 'sharedSnapshot' | 'strict'>;
 
 /**
  * Joined transactions run one at a time on a second connection to the file, so that the application's other statements never become
@@ -226,8 +226,8 @@ class SqliteConnection<Database extends SqliteDatabase>
     await this.#write(`DELETE ${markers}; ${kept === undefined ? '' : keepingSql(this.#table, kept)}`);
   }
 
-  remembersCommit(branch: string): Promise<boolean> {
-    const select = `SELECT 1 FROM ${this.#table} WHERE branch = ${literal(branch)} UNION ALL ${isKeptSql(this.#table, branch)}`;
+  remembersCommit(branch: string, from?: string): Promise<boolean> {
+    const select = `SELECT 1 FROM ${this.#table} WHERE branch = ${literal(branch)} UNION ALL ${isKeptSql(this.#table, branch, from)}`;
     return this.#whenUnlocked(() => valueOf(this.#database, select) !== undefined);
   }
 

@@ -1,11 +1,12 @@
 /**
- * Warns when a transaction's function joins a database and also uses that database's pool, where a write commits alone.
+ * Notices when a transaction's function joins a database and also uses that database's pool, where a write commits alone.
  *
  * Only the async context shows who uses a pool, and enabling it slows every promise in the process. So the first transactions after a
- * pool becomes known are tracked, and then only a sample.
+ * pool becomes known are tracked, and then only a sample. Once a participant has the option `strict`, all are.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Environment } from '../wire/environment.ts';
+import { DtpError } from '../wire/errors.ts';
 
 const firstRuns = 1_000;
 /** A prime, so that a periodic workload does not hide a function. */
@@ -13,20 +14,32 @@ const sampleEvery = 251;
 
 interface Scope {
   readonly environment: Environment;
-  readonly joined: Set<PoolWatch>;
+  /** With whether the participant is strict. */
+  readonly joined: Map<PoolWatch, boolean>;
   readonly used: Set<PoolWatch>;
   isRunning: boolean;
+  refusal?: DtpError;
 }
 
-const scopes = new AsyncLocalStorage<Scope>();
+const scopes = new AsyncLocalStorage<Scope | undefined>();
 const watches = new WeakMap<object, PoolWatch>();
 /** Since the last pool became known. Null until the first. */
 let runs: number | null = null;
 let running = 0;
+let tracksAll = false;
+
+export function trackAllFunctions(): void {
+  tracksAll = true;
+}
+
+/** For this package's own use of a pool, if that does not start synchronously. */
+export function untracked<T>(work: () => T): T {
+  return scopes.getStore() === undefined ? work() : scopes.run(undefined, work);
+}
 
 export function trackPools<R>(environment: Environment, fn: () => Promise<R>): Promise<R> {
-  if (runs === null || (++runs > firstRuns && runs % sampleEvery !== 0)) return fn();
-  const scope: Scope = { environment, joined: new Set(), used: new Set(), isRunning: true };
+  if (runs === null || (!tracksAll && ++runs > firstRuns && runs % sampleEvery !== 0)) return fn();
+  const scope: Scope = { environment, joined: new Map(), used: new Set(), isRunning: true };
   const end = (): void => {
     scope.isRunning = false;
     if (--running === 0) scopes.disable();
@@ -35,7 +48,9 @@ export function trackPools<R>(environment: Environment, fn: () => Promise<R>): P
   try {
     const result = scopes.run(scope, fn);
     result.then(end, end);
-    return result;
+    if (!tracksAll) return result;
+    // The function may have caught the refusal.
+    return result.then((value) => (scope.refusal === undefined ? value : Promise.reject(scope.refusal)));
   } catch (error) {
     end();
     throw error;
@@ -62,15 +77,19 @@ export class PoolWatch {
     runs = 0;
     const lend = Reflect.get(pool, method) as (...args: unknown[]) => unknown;
     const value = (...args: unknown[]): unknown => {
-      if (!this.#isExempt) this.#note('used');
-      return lend.apply(pool, args);
+      const refusal = this.#isExempt ? undefined : this.#note(({ used }) => used.add(this));
+      if (refusal === undefined) return lend.apply(pool, args);
+      const callback = args.at(-1);
+      if (typeof callback !== 'function') throw refusal;
+      return void Promise.resolve(refusal).then(callback as (error: Error) => void);
     };
     Reflect.defineProperty(pool, method, { value, configurable: true, writable: true });
   }
 
   /** Call it in the context of the function that joins. */
-  joined(): void {
-    this.#note('joined');
+  joined(isStrict: boolean): void {
+    const refusal = this.#note(({ joined }) => joined.set(this, isStrict));
+    if (refusal !== undefined) throw refusal;
   }
 
   /** For this package's own use of the pool, which must start synchronously. */
@@ -83,15 +102,21 @@ export class PoolWatch {
     }
   }
 
-  #note(how: 'joined' | 'used'): void {
+  #note(record: (scope: Scope) => unknown): DtpError | undefined {
     const scope = scopes.getStore();
-    if (this.#hasWarned || scope?.isRunning !== true) return;
-    scope[how].add(this);
-    if (!scope.joined.has(this) || !scope.used.has(this)) return;
+    if (scope?.isRunning !== true) return undefined;
+    record(scope);
+    if (!scope.joined.has(this) || !scope.used.has(this)) return undefined;
+    const advice = 'Use the result of tx.join, or move the query out of the function.';
+    const problem = `A function that called tx.join also used the pool of ${this.#owner}.`;
+    const message = `${problem} A write there commits alone, and again on each retry. ${advice}`;
+    if (scope.joined.get(this) === true)
+      return (scope.refusal ??= new DtpError('invalid-argument', message, { advice }));
+    if (!this.#hasWarned)
+      scope.environment.warn?.(
+        `${message} Run node with --trace-warnings to see where. The participant's option strict refuses this.`,
+      );
     this.#hasWarned = true;
-    scope.environment.warn?.(
-      `A function that called tx.join also used the pool of ${this.#owner}. A write there commits alone, and again on each retry. ` +
-        'Use the joined connection, or move the query out of the function. Run node with --trace-warnings to see where.',
-    );
+    return undefined;
   }
 }

@@ -249,8 +249,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
         this.#hasPromised = typeof (result as PromiseLike<R> | undefined)?.then === 'function';
         return Promise.resolve(result);
       };
-      const { environment } = this.router;
-      return this.#caller.runInAsyncScope(() => (this.#losses.streak?.isSuspect === true ? runWatched(this, run) : trackPools(environment, run)));
+      const watched = this.#losses.streak?.isSuspect === true ? (): Promise<R> => runWatched(this, run) : run;
+      return this.#caller.runInAsyncScope(() => trackPools(this.router.environment, watched));
     } catch (error) {
       return Promise.reject(error as Error); // A function that isn't async.
     }

@@ -7,7 +7,7 @@ import { freePorts } from '../../bench/free-ports.ts';
 import { mariadbPool, SqlServers } from '../../bench/participants/sql-servers.ts';
 import { findProgram, Servers, untilServes } from '../../bench/targets/servers.ts';
 import { spawnNode } from '../../client/cli/local/node-process.ts';
-import { connect, type Database, type DtpError } from '../../client/index.ts';
+import { connect, open, type Database, type DtpError } from '../../client/index.ts';
 import { mongodb } from '../../client/participants/mongodb.ts';
 import { mysql } from '../../client/participants/mysql.ts';
 import { participantConformance } from '../../node/testing/index.ts';
@@ -257,4 +257,14 @@ it('a cluster with a node of 0.3.0 refuses the transaction at either coordinator
     await client.close();
     await mixed.stop();
   }
+});
+
+it('with strict, MongoDB refuses an operation without the joined session', async () => {
+  const [client, own] = [new MongoClient(places.mongodb.url), await open(':memory:', { timeoutMs: 60_000 })];
+  onTestFinished(() => own.close().then(() => client.close()));
+  const [shop, notes] = [mongodb(client, { name: 'strict', strict: true }), client.db().collection('notes')];
+  const run = (work) => own.transaction((tx) => tx.join(shop).then(work));
+  await run((session) => notes.insertOne({ n: 1 }, { session }).then(() => notes.find({}, { session }).toArray()));
+  await expect(run(() => notes.insertOne({ n: 2 }))).rejects.toThrow('also used the pool');
+  expect(await notes.distinct('n')).toEqual([1]);
 });

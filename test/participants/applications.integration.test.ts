@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { mariadbPool, postgresPool, SqlServers } from '../../bench/participants/sql-servers.ts';
 import { open } from '../../client/index.ts';
 import { http, TryRefused, xaService } from '../../client/participants/http.ts';
@@ -135,6 +135,38 @@ describe.each(cases)('%s on %s %j', (name, dialect, options) => {
     const [inside, outside] = await joined(read);
     expect([inside.length, inside, poolWarnings().length]).toEqual([1, outside, 1]);
   });
+
+  it('with strict, refuses a write through that pool, but not that of another caller', async () => {
+    const own = target(dialect, { ...options, strict: true });
+    const strict = { ...own, ...(await orms[name](own)) };
+    onTestFinished(() => strict.close?.());
+    const write = (id, more) =>
+      run(strict.participant, async (sql) => strict.insert(await strict.on(sql), id).then(more));
+    await Promise.all([write('a'), strict.insert(strict.outside, 'b')]);
+    await expect(write('c', () => strict.insert(strict.outside, 'd').catch(() => {}))).rejects.toThrow(
+      'also used the pool',
+    );
+    expect(await idsIn(dialect)).toEqual(['a', 'b']);
+  });
+});
+
+it('with strict, checks the use of the pool in every function, also before the join', async () => {
+  const { pool, participant } = target('postgres', { strict: true });
+  for (let i = 0; i < 1_010; i++) await db.transaction(() => {});
+  await expect(run(participant, () => pool.query(insert('a')))).rejects.toMatchObject({ code: 'invalid-argument' });
+  await expect(db.transaction((tx) => pool.query('SELECT').then(() => tx.join(participant)))).rejects.toThrow(
+    'also used',
+  );
+  await db.transaction(() => pool.query(insert('b')));
+  expect(await idsIn('postgres')).toEqual(['b']);
+});
+
+it('with strict, refuses an ORM with another search path each time', async () => {
+  const own = target('postgres', { strict: true });
+  const knex = requireLibrary('knex')({ client: 'pg', connection: own.login, searchPath: ['information_schema'] });
+  onTestFinished(() => knex.destroy());
+  for (let i = 0; i < 2; i++)
+    await expect(run(own.participant, (sql) => knexOn(sql, knex))).rejects.toThrow('differ in');
 });
 
 describe.each(modes)('nested transactions on %s %j', (dialect, options) => {

@@ -1,7 +1,7 @@
 /** Recovery through copies and standbys of real databases, also beside a process of 0.4.0. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { realpathSync, writeFileSync } from 'node:fs';
+import { cpSync, realpathSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { freePorts } from '../../bench/free-ports.ts';
@@ -317,4 +317,40 @@ it('with recoveryNeedsKeyRights, only a user who may write the held keys recover
     { state: 'deciding', reason: expect.stringContaining('recoveryNeedsKeyRights') },
   ]);
   expect(statesOf(await recoverAs('shop', ['paid']))).toEqual([]);
+});
+
+describe('a copy of the data directory', () => {
+  const copyOf = (data, copy = newPath()) => (cpSync(data, copy, { recursive: true }), copy);
+
+  it('leaves the prepared branches of the original alone', async () => {
+    const [data, branches] = [newPath(), new Map()];
+    const finish = (ending) => async (branch) => void branches.set(branch, ending);
+    const stock = {
+      name: 'stock',
+      begin: async (branch) => ({ prepare: () => finish('prepared')(branch), release() {} }),
+      commit: finish('commit'),
+      rollback: finish('rollback'),
+      pending: async () => [...branches.keys()].filter((branch) => branches.get(branch) === 'prepared'),
+    };
+    const first = await opened(data);
+    await first.participants.list(stock).then(() => first.close());
+    const [copy, original] = [await opened(copyOf(data)), await opened(data)];
+    await original.transaction((tx) => tx.join({ ...stock, commit: () => Promise.reject(new Error('lost')) }));
+    const { open: left } = await copy.participants.recover(stock);
+    expect(left).toMatchObject([{ state: 'other-timeline', reason: expect.stringContaining('copied') }]);
+    await original.participants.recover(stock);
+    expect([...branches.values()]).toEqual(['commit']);
+  });
+
+  it('does not make the original discard keys by recovering their deciding branch first', async () => {
+    const [data, books] = [newPath(), sqlite(newSqlite(), { name: 'books' })];
+    const first = await opened(data);
+    for (const ending of ['commit', 'rollback']) await leaveUndecided(first, books, ending, ending);
+    await first.close();
+    for (const location of [copyOf(data), data]) {
+      const db = await opened(location);
+      await db.participants.recover(books);
+      expect(await db.getMany(['commit', 'rollback'])).toEqual([true, undefined]);
+    }
+  });
 });

@@ -135,6 +135,7 @@ it.each(['commit', 'rollback'])(
       const [database, helper] = [cluster.database('billing'), await cluster.connect({ user: 'helper' })];
       const [billing, other] = [db, helper].map((each) => database.participant(each, { prepare: false }));
       other.outcome = async () => answer;
+      other.remembersCommit = async () => answer === 'commit';
       const begin = billing.begin.bind(billing);
       let name;
       billing.begin = async (...args) => {

@@ -75,6 +75,9 @@ function statementOf(dialect, step, args) {
     rename: `UPDATE members SET email = 'other' WHERE id = ${first}`,
     enrol: `INSERT INTO members (n, email) VALUES (0, '${first}') ${onConflict.replace('(id)', '(email)').replace('accounts', 'members')}`,
     apply: ['INSERT INTO applications VALUES (?)', args],
+    lockAuthors: 'SELECT id FROM authors FOR UPDATE',
+    praise: 'UPDATE authors SET n = n + 1',
+    publish: 'INSERT INTO books (id) SELECT id FROM authors',
     authors: 'SELECT id FROM authors',
     archived: 'SELECT n FROM archive.accounts',
     upsert: [`INSERT INTO accounts (id, n) VALUES ${rows} ${onConflict}`, args.map(Number)],
@@ -353,13 +356,24 @@ export function testHiddenTriggers(setUp) {
     await admin.elsewhere(`CREATE USER ${user}; GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO ${user}`);
     if (mysqld) await admin.elsewhere(`GRANT XA_RECOVER_ADMIN ON *.* TO ${user}`);
     const orm = await setUp('Kysely', 'mysql', { user: 'teller', isHurried: true });
-    const joined = (program) =>
-      orm.joined(async (_, pool) => run('mysql', { a: await pool.getConnection(), pool }, program, true)).catch(textOf);
+    const joined = (program, on = orm) =>
+      on.joined(async (_, pool) => run('mysql', { a: await pool.getConnection(), pool }, program, true)).catch(textOf);
     expect(await joined('a.begin a.apply.ann pool.authors a.rollback')).toContain('overlaps with');
     expect(await joined('pool.add.10 a.begin a.apply.ann pool.authors a.commit')).toContain('overlaps with');
     expect(await joined('a.begin a.apply.ann pool.get.10 a.rollback')).toContainEqual([{ n: 0 }]);
+    expect(await joined('a.begin a.apply.ann pool.lockAuthors a.rollback')).toContain('overlaps with');
+    const strict = await setUp('Kysely', 'mysql', { user: 'teller', isHurried: true, strict: true });
+    for (const step of ['authors', 'lockAuthors', 'praise', 'publish'])
+      expect(await joined(`pool.apply.bob a.begin a.apply.ann pool.${step} a.commit`, strict)).toContain(
+        'overlaps with',
+      );
+    expect(await joined('a.begin a.apply.ann a.rollback pool.authors', strict)).toEqual([[], [], [], []]);
     // MariaDB shows that there is a trigger, which then counts as using all tables.
     if (!mysqld) return;
+    for (const program of ['pool.lock.10 a.commit', 'pool.add.10 a.commit', 'pool.praise pool.praise a.commit']) {
+      expect(await joined(`a.begin a.apply.ann ${program}`)).toBeInstanceOf(Array);
+      await orm.reset();
+    }
     expect(await joined(`a.begin a.apply.ann ${'pool.draw '.repeat(30)}a.rollback`)).toBeInstanceOf(Array);
     expect(await joined('pool.add.10 a.begin a.apply.ann pool.get.10 a.rollback')).toContainEqual([{ n: 1 }]);
     expect(await joined('pool.apply.bob a.begin a.add.10 pool.authors a.rollback')).toContainEqual([{ id: 'bob' }]);

@@ -41,6 +41,11 @@ it('commits no key after an abandoned wait for the replica, and warns of asynchr
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   await pay();
   expect(warn).toHaveBeenCalledWith(expect.stringContaining('asynchronous replication'), 'DtpWarning');
+  const strict = mysql(pool, { name: 'stock', strict: true });
+  await expect(db.transaction((tx) => (tx.delete('paid'), tx.join(strict)))).rejects.toThrow(
+    'asynchronous replication',
+  );
+  expect(await db.get('paid')).toBe(true);
   expect(await stock.commit('unknown')).toBe('rollback');
   await pool.query("INSERT INTO dtp_branches VALUES ('finished')");
   expect(await stock.commit('finished')).toBe('commit');

@@ -6,7 +6,7 @@ import { createRequire } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
 import { drizzle } from 'drizzle-orm/node-postgres';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { mariadbPool, postgresPool, SqlServers } from '../../bench/participants/sql-servers.ts';
 import { open } from '../../client/index.ts';
 import { postgresStore, tccService, TryRefused } from '../../client/participants/http.ts';
@@ -253,6 +253,7 @@ describe('MariaDB', () => {
 
   it('warns of a MyISAM change that survives a rollback', async () => {
     await maria.rows('CREATE TABLE legacy (n int) ENGINE = MyISAM');
+    onTestFinished(() => maria.rows('DROP TABLE legacy'));
     const warnings = [];
     const listen = ({ message }) => warnings.push(message);
     process.on('warning', listen);
@@ -261,7 +262,25 @@ describe('MariaDB', () => {
     await expect(run(stock, (sql) => write(sql).then(lost))).rejects.toThrow('lost');
     // This one is rolled back after it was prepared.
     await expect(run(stock, (sql, tx) => write(sql).then(() => tx.add('n', -1, { min: 0 })))).rejects.toThrow('min');
-    await eventually('both are reported', () => warnings.filter((text) => text.includes('MyISAM')).length === 2, 2_000);
+    await eventually(
+      'both are reported',
+      () => warnings.filter((text) => text.includes('MyISAM, remain')).length === 2,
+      2_000,
+    );
     process.off('warning', listen);
+    expect(warnings.filter((text) => text.includes('shop.legacy (MyISAM)'))).toHaveLength(1);
+  });
+
+  it('with strict, begins no branch beside a table without transactions, but still recovers', async () => {
+    const stock = mysql(maria.pool(), { name: 'stock', strict: true });
+    await strand(stock);
+    await maria.rows('CREATE DATABASE attic');
+    await maria.rows('CREATE TABLE attic.cache (n int) ENGINE = MEMORY');
+    expect(await db.participants.recover(stock)).toMatchObject({ failures: [] });
+    const write = () => run(stock, (sql) => sql.query('INSERT INTO attic.cache VALUES (1)'));
+    await expect(write()).rejects.toThrow('attic.cache (MEMORY)');
+    await maria.rows('ALTER TABLE attic.cache ENGINE = InnoDB');
+    await write();
+    expect([await valueIn(maria), await maria.rows('SELECT n FROM attic.cache')]).toEqual([1, [{ n: 1 }]]);
   });
 });

@@ -9,7 +9,7 @@ export const branchPrefix = 'dtp_';
 export interface BranchName {
   readonly participant: string;
   readonly timeline: string;
-  /** By the clock of the client that began the branch. It is only displayed. */
+  /** By the clock of the client that began the branch. */
   readonly startedAtMs: number;
 }
 

@@ -85,7 +85,7 @@ export class Cleanup {
       const isRemembered = (decision: Decision): boolean => decision === 'commit' && participant.forget !== undefined;
       const remembered = batch.filter(({ decision }) => isRemembered(decision)).map(({ branch }) => branch);
       const others = batch.filter(({ decision }) => !isRemembered(decision)).map(({ branch }) => branch);
-      const branches = batch.filter(({ decision }) => decision === 'commit').map(({ branch }) => branch);
+      const branches = batch.filter(({ decision }) => decision === 'commit' || participant.decides !== true);
       // A forgotten branch looks rolled back, so its record must stop saying `committed` first.
       await this.#records.retire(remembered, others, {
         branches,

@@ -72,7 +72,7 @@ export class JoinedBranch {
   async prepare(tx: Transaction, queues: readonly QueueName[]): Promise<string | undefined> {
     const { name, timeline, branch, opened } = await this.#beginning;
     const { records } = this.#registration;
-    // Recovery rolls back a prepared branch without a record, so the record must be durable first.
+    // Recovery cannot decide a prepared branch without a record, so the record must be durable first.
     const version = await opened;
     if ((await records.knownTimeline()) !== timeline) return this.#retry('the cluster was restored.');
     if (this.#attempt.signal.aborted) return undefined;

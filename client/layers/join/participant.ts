@@ -11,7 +11,7 @@ export type Ending = Decision | undefined | void;
 export interface RecoveryOptions {
   /** How often recovery contacts the participant while the cluster has no record of an open branch. By default 11,000. */
   readonly recoveryIntervalMs?: number | undefined;
-  /** How long a commit is remembered, for a restored database or cluster in which the branch is still open. By default one day. */
+  /** How long a decision is remembered, for a restored database or cluster in which the branch is still open. By default one day. */
   readonly keepDecisionsMs?: number | undefined;
 }
 
@@ -20,7 +20,7 @@ export const keepDecisionsMsDefault = 86_400_000;
 export const recoveryOptionNames = { recoveryIntervalMs: true, keepDecisionsMs: true } as const;
 
 /** Less than the 30 days for which a service remembers a branch. Otherwise a very late copy of a try could commit a second time. */
-const recoveryOptionMsMax = 28 * 86_400_000;
+export const recoveryOptionMsMax = 28 * 86_400_000;
 
 export function recoveryOptionsOf({ recoveryIntervalMs, keepDecisionsMs }: RecoveryOptions): RecoveryOptions {
   if (recoveryIntervalMs !== undefined) boundedInteger('recoveryIntervalMs', recoveryIntervalMs, recoveryOptionMsMax);
@@ -59,8 +59,11 @@ export interface Participant<Handle = unknown> extends RecoveryOptions {
   otherIdentities?(): readonly string[];
   /** Whether this system has the branch's identity only because it is a copy, such as a loaded dump. It is called after `pending`. */
   isCopy?(origin: BranchOrigin): boolean;
-  /** Whether a deciding branch is known to have committed, also for `keepDecisionsMs` after `forget`. False proves nothing. */
-  remembersCommit?(branch: string): Promise<boolean>;
+  /**
+   * Whether a deciding branch is known to have committed, also for `keepDecisionsMs` after `forget`. False proves nothing.
+   * With `sinceMs`, a time of day, the search may skip earlier commits.
+   */
+  remembersCommit?(branch: string, sinceMs?: number): Promise<boolean>;
   /** Deletes whatever the system keeps to report the ending of these committed branches. */
   forget?(branches: readonly string[]): Promise<void>;
 }

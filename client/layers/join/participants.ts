@@ -162,7 +162,7 @@ export class Participants {
     }
     const record = (await records.decide(branch)) ?? (await records.kept(branch));
     const decision = decisionOf(record);
-    await records.settle(branch, record?.queues, { branches: decision === 'commit' ? [branch] : [], forMs: Infinity });
+    await records.settle(branch, record?.queues, { branches: [{ branch, decision }], forMs: Infinity });
     await this.#dropRestored(records, found);
     return { participant: name, branch, decision };
   }

@@ -5,8 +5,7 @@
  *     └───(recovery)──> aborted ──> deleted
  *
  * A record is written as `open` exactly once, before its branch is prepared. The commit and recovery both replace that one version, so
- * only one of them succeeds. A commit decision is deleted only after the participant has confirmed it, so no record means aborted,
- * unless kept-decisions.ts has the branch.
+ * only one of them succeeds. A decision is deleted only after the participant has confirmed it, and kept-decisions.ts then has it.
  *
  * The record of a deciding branch (deciding-branch.ts) is open while its transaction holds keys, and only their release changes it.
  */
@@ -22,6 +21,7 @@ import { Pager } from '../../ranges/pages.ts';
 import { select } from '../../ranges/selector.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Holding } from '../../transaction/attempt.ts';
+import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { limits } from '../../wire/limits.ts';
@@ -31,8 +31,8 @@ import type { QueueName } from '../queue/queue.ts';
 import { namesOf } from '../queue/rows/rows.ts';
 import { parseBranchName, shortTimeline } from './branch-name.ts';
 import { holdKeys } from './held-messages.ts';
-import { isKeptCommit, keepCommits, type Keeping } from './kept-decisions.ts';
-import { participantError, type BranchOrigin, type Decision } from './participant.ts';
+import { keepDecisions, keptDecision, type Keeping } from './kept-decisions.ts';
+import { participantError, recoveryOptionMsMax, type BranchOrigin, type Decision } from './participant.ts';
 
 export interface BranchRecord {
   /** `finished`: the participant has confirmed the commit, and may now forget the branch. */
@@ -150,8 +150,16 @@ export class Records {
 
   /** A substitute for the deleted record of a committed branch. Call it after the record was found to be missing. */
   async kept(branch: string): Promise<StoredRecord | undefined> {
-    const isKept = await isKeptCommit(this.#db, this.#participant, branch);
+    const isKept = (await keptDecision(this.#db, this.#participant, branch)) === 'commit';
     return isKept ? { branch, state: 'finished', unchangedMs: Infinity } : undefined;
+  }
+
+  async isKeptRollback(branch: string): Promise<boolean> {
+    return (await keptDecision(this.#db, this.#participant, branch)) === 'rollback';
+  }
+
+  #keep(tx: Transaction, keeping: Keeping): void {
+    keepDecisions(tx, this.#participant, keeping, this.#router.environment.randomUint32());
   }
 
   /** Aborts the transaction unless it has committed. Resolves to the record, whose decision is now final. */
@@ -162,6 +170,8 @@ export class Records {
       assert(!holdsKeys(record), 'a deciding branch is aborted without asking its database');
       const aborted: BranchRecord = { ...record, state: 'aborted' };
       tx.set(this.keyOf(branch), aborted);
+      // Its client may be paused, and prepare the branch long after `keepDecisionsMs`.
+      this.#keep(tx, { branches: [{ branch, decision: 'rollback' }], forMs: recoveryOptionMsMax });
       return aborted;
     });
   }
@@ -203,7 +213,7 @@ export class Records {
       await this.releaseMessages(branch, queues);
       hasChanged = holdKeys(branch, queues).length > 0;
       await this.#db.transaction((tx) => {
-        if (keeping !== undefined) keepCommits(tx, this.#participant, keeping, this.#router.environment.randomUint32());
+        if (keeping !== undefined) this.#keep(tx, keeping);
         tx.delete([this.#notes, branch]);
         tx.delete(this.keyOf(branch));
       });
@@ -283,7 +293,7 @@ export class Records {
   /** Only for branches whose ending the participant has confirmed. */
   retire(finished: readonly string[], deleted: readonly string[], keeping?: Keeping): Promise<void> {
     return this.#db.transaction((tx) => {
-      if (keeping !== undefined) keepCommits(tx, this.#participant, keeping, this.#router.environment.randomUint32());
+      if (keeping !== undefined) this.#keep(tx, keeping);
       for (const branch of finished) tx.set(this.keyOf(branch), { state: 'finished' } satisfies BranchRecord);
       for (const branch of deleted) tx.delete(this.keyOf(branch));
     });

@@ -117,6 +117,8 @@ export class Recovery {
       const waitMs = this.#waitMs(finding, nowMs);
       // The report may have come from a copy of a service, which cannot be recognized.
       if (isUrgent && finding.state === 'damaged' && finding.record?.state === 'committed') return true;
+      // Recovery before 0.6.0 keeps no rollback, but this client knows that the branch is its own.
+      if (finding.record === undefined && handedOver.has(finding.branch)) return true;
       if (waitMs === Infinity) return false;
       if (waitMs <= 0 || handedOver.has(finding.branch)) return true;
       if (isUrgent && (finding.prepared === true || finding.state !== 'running')) return true;
@@ -180,11 +182,16 @@ export class Recovery {
     if (state !== 'open' && byHand !== true) return this.#retire(branch, decisionOf(record));
     // An operator can complete a transaction whose record, with its identity, was deleted.
     const identity = record.identity ?? (byHand && (await participant.identity?.()));
-    const decision = await within(
+    let decision = await within(
       this.#router,
       participant.name,
       outcomeOf(participant, branch, { ...record, identity }),
     );
+    // A copy of the cluster's data may have recovered the branch first, and deleted its marker.
+    if (decision === 'rollback' && participant.remembersCommit !== undefined) {
+      const asking = participant.remembersCommit(branch, parseBranchName(branch)?.startedAtMs);
+      if (await within(this.#router, participant.name, asking)) decision = 'commit';
+    }
     if ((await this.#records.timeline()) !== parseBranchName(branch)?.timeline) return;
     if (state === 'open') {
       // The marker is deleted only after the release, so the answer was right if this succeeds.

@@ -58,6 +58,11 @@ const inCopy = [
     'If this is the original after an upgrade with pg_upgrade, do not start the old server. ' +
     'Run dtp participants --recover, and then --rollback and --forget for each branch that remains.',
 ] as const;
+const ofOtherCopy = [
+  'other-timeline',
+  'This cluster knows no decision for it. If the data directory was copied, recover with the copy that began the branch. ' +
+    'Otherwise the decision is no longer kept, so finish the branch by hand to match the keys.',
+] as const;
 const completion =
   'See its writes with dtp participants --show, and make them with --commit or drop them with --forget.';
 
@@ -70,6 +75,8 @@ interface Facts {
   readonly isCopy: (record: StoredRecord) => boolean;
   readonly prepared: ReadonlySet<string> | null;
   readonly records: readonly StoredRecord[];
+  /** The prepared branches of which the cluster has neither a record nor a kept decision. */
+  readonly unrecorded: ReadonlySet<string>;
 }
 
 /** Without a participant, only the records are read. `needsAll`: stop at the first failure. */
@@ -96,7 +103,8 @@ export async function survey(
   }
   const otherIdentities = participant?.otherIdentities?.() ?? [];
   const isCopy = (record: StoredRecord): boolean => failure === undefined && participant?.isCopy?.(record) === true;
-  let facts: Facts = { name, isCopy, timeline: null, identity, otherIdentities, prepared, records: [] };
+  const unrecorded = new Set<string>();
+  let facts: Facts = { name, isCopy, timeline: null, identity, otherIdentities, prepared, records: [], unrecorded };
   try {
     facts = { ...facts, records: await records.list(), timeline: await records.timeline() };
     const recorded = new Set(facts.records.filter(({ state }) => state !== 'finished').map(({ branch }) => branch));
@@ -109,6 +117,7 @@ export async function survey(
         if (known.has(branch) || parseBranchName(branch)?.participant !== name) continue;
         const kept = await records.kept(branch);
         if (kept !== undefined) facts = { ...facts, records: [...facts.records, kept] };
+        else if (!(await records.isKeptRollback(branch))) unrecorded.add(branch);
       }
     }
   } catch (error) {
@@ -128,7 +137,8 @@ function findingsOf(facts: Facts, nowMs: number): Finding[] {
     if (name === null) return [];
     const record = records.get(branch);
     const prepared = facts.prepared?.has(branch) ?? null;
-    const diagnosis = diagnose(name.participant, name.timeline, record, facts);
+    const isUnrecorded = name.timeline === facts.timeline && facts.unrecorded.has(branch);
+    const diagnosis = isUnrecorded ? ofOtherCopy : diagnose(name.participant, name.timeline, record, facts);
     const isCopy =
       record !== undefined && prepared === false && awaitingAnswer.includes(diagnosis[0]) && facts.isCopy(record);
     const [state, cause] = isCopy ? inCopy : diagnosis;

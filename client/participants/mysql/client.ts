@@ -61,6 +61,7 @@ class JoinedConnection {
   get [lending](): Lender<JoinedConnection> {
     return {
       hooks: this.#guard.hooks,
+      isStrict: this.#guard.isStrict,
       borrow: () =>
         new JoinedConnection(this.#connection, this.#guard, this.#savepoints, this.#savepoints.borrow(this.#borrower)),
       forOrm: async (level) =>

@@ -1,7 +1,7 @@
 /** Commits that count only if a semisynchronous replica has confirmed them. */
 import { participantError } from '../../layers/join/participant.ts';
 
-type Rows = (sql: string) => Promise<(string | undefined)[][]>;
+export type Rows = (sql: string) => Promise<(string | undefined)[][]>;
 
 /** By the part of each name that MySQL and MariaDB share. */
 async function show(rows: Rows, what: 'VARIABLES' | 'STATUS'): Promise<Map<string, string | undefined>> {
@@ -12,10 +12,13 @@ async function show(rows: Rows, what: 'VARIABLES' | 'STATUS'): Promise<Map<strin
 export class Semisync {
   isEnabled = false;
   readonly #participant: string;
+  readonly #isStrict: boolean;
   readonly #warned = new Set<string>();
   #waitsWithoutReplica = true;
+  #waitsAfterCommit = false;
 
-  constructor(participant: string) {
+  constructor(participant: string, isStrict: boolean) {
+    this.#isStrict = isStrict;
     this.#participant = participant;
   }
 
@@ -23,8 +26,17 @@ export class Semisync {
     const settings = await show(rows, 'VARIABLES');
     this.isEnabled = settings.get('enabled') === 'ON';
     this.#waitsWithoutReplica = (settings.get('wait_no_slave') ?? settings.get('wait_no_replica')) !== 'OFF';
-    if (this.isEnabled && settings.get('wait_point') === 'AFTER_COMMIT')
-      this.#warn('XA PREPARE may not wait for a replica', 'Set the semisynchronous wait point to AFTER_SYNC.');
+    this.#waitsAfterCommit = this.isEnabled && settings.get('wait_point') === 'AFTER_COMMIT';
+  }
+
+  /** A refusal in `readSettings` would also stop recovery. */
+  beforeBranch(): void {
+    if (this.#waitsAfterCommit)
+      this.#report(
+        'not-supported',
+        'XA PREPARE may not wait for a replica',
+        'Set the semisynchronous wait point to AFTER_SYNC.',
+      );
   }
 
   /** If its wait is cancelled or times out, the server reports success. Only a counter of all sessions shows that. */
@@ -35,7 +47,7 @@ export class Semisync {
     const advice = "Check the replicas with SHOW STATUS LIKE 'Rpl_semi_sync%'.";
     // The server's settings choose availability then.
     if (before.get('status') !== 'ON' || (before.get('clients') === '0' && !this.#waitsWithoutReplica))
-      this.#warn('the server has fallen back to asynchronous replication', advice);
+      this.#report('unavailable', 'the server has fallen back to asynchronous replication', advice);
     else if ((await show(rows, 'STATUS')).get('no_tx') !== before.get('no_tx')) {
       const problem =
         'a wait for the semisynchronous replica was cancelled or timed out, so a failover could lose the change.';
@@ -44,10 +56,11 @@ export class Semisync {
     return result;
   }
 
-  #warn(problem: string, advice: string): void {
+  #report(code: 'not-supported' | 'unavailable', problem: string, advice: string): void {
     if (this.#warned.has(problem)) return;
+    const error = participantError(code, this.#participant, `${problem}, so a failover could lose a branch.`, advice);
+    if (this.#isStrict) throw error;
     this.#warned.add(problem);
-    const message = `Participant "${this.#participant}": ${problem}, so a failover could lose a branch. ${advice}`;
-    process.emitWarning(message, 'DtpWarning');
+    process.emitWarning(error.message, 'DtpWarning');
   }
 }

@@ -82,6 +82,17 @@ export function selectionOf(statement: string): Selection | undefined {
     : { table: text.slice(...read), condition: text.slice(...condition) };
 }
 
+/** A query without locks that finds the rows which the statement uses. */
+export function plainReadOf(statement: string, rowsMax: number): string | undefined {
+  if (traitsOf(statement).kind === 'read') return statement;
+  const rows = selectionOf(statement) ?? selectionOf(`${statement}\nWHERE TRUE`);
+  if (rows !== undefined) return `SELECT * FROM ${rows.table} WHERE ${rows.condition} LIMIT ${rowsMax}`;
+  // This covers other locking reads, and the query of an insert.
+  const start = statement.replaceAll(inertText, (inert) => ' '.repeat(inert.length)).search(/\bselect\b/i);
+  const query = statement.slice(start).replace(/\b(?:for\s+(?:update|share)|lock\s+in\s+share\s+mode)[\w\s;]*$/i, '');
+  return start >= 0 && traitsOf(query).kind === 'read' ? query : undefined;
+}
+
 /** Whether an update or upsert may change a column of the condition. `computed`: the columns that the server changes by itself. */
 export function mayChange(statement: string, condition: string, computed: readonly string[]): boolean {
   const codeOf = (text: string): string =>
@@ -120,6 +131,11 @@ export function isStoredAsIs(value: string, type: string, isGenerated: boolean):
 export const selectTables = (names: string, schemas: string): string => `
   SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE FROM information_schema.TABLES
   WHERE (TABLE_SCHEMA = DATABASE() OR LOWER(TABLE_SCHEMA) IN (${schemas})) AND LOWER(TABLE_NAME) IN (${names})`;
+
+/** Selects the current database and those with these names, each with whether it is the current one. */
+export const selectDatabases = (names: string): string => `
+  SELECT SCHEMA_NAME, SCHEMA_NAME = DATABASE() FROM information_schema.SCHEMATA
+  WHERE SCHEMA_NAME = DATABASE() OR (LOWER(SCHEMA_NAME) IN (${names}) AND SCHEMA_NAME <> 'information_schema')`;
 
 /** Selects the `Definition`s of these names, which are a list of literals. For those of writes, MariaDB opens every table. */
 export function selectDefinitions(names: string, hasWrites: boolean): string {

@@ -7,6 +7,8 @@ import {
   inertText,
   isStoredAsIs,
   mayChange,
+  plainReadOf,
+  selectDatabases,
   selectDefinitions,
   selectionOf,
   selectTables,
@@ -26,6 +28,7 @@ export interface MysqlBranch {
   /** The participant's option. */
   readonly isolation: string | undefined;
   readonly sharedSnapshot: boolean;
+  readonly strict: boolean;
   /** What the branches of one participant share. */
   readonly owner: object;
   /** Borrows another connection without waiting for the pool. */
@@ -69,8 +72,12 @@ const loneRelease = /^(?:select|do)\s+release_lock\s*\((?:[^()]|\([^()]*\))*\)(?
 const needsCounter = new WeakSet<object>();
 /** By participant, the queries whose shared lock was followed by a deadlock in a write to their table. */
 const precedeWrites = new WeakMap<object, Set<string>>();
-const hidesTriggers = new WeakMap<object, boolean>();
+/** By participant. Undefined if the server shows all triggers. */
+const grantsOf = new WeakMap<object, readonly string[] | undefined>();
+const hidesTriggers = new WeakSet<object>();
 const deadlock = 1213;
+const lockedByOther = 3572;
+const preventedByOption = 1290;
 const rememberedQueriesMax = 1_000;
 
 export class MysqlScopes implements SavepointHost<unknown[]> {
@@ -311,27 +318,44 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
   }
 
   async definitions(names: readonly string[], purpose: 'overlap' | 'snapshot'): Promise<Definition[]> {
-    if (purpose === 'overlap' && !hidesTriggers.has(this.owner)) await this.#warnOfHiddenTriggers();
-    return rowsIn(this.#connection, selectDefinitions(this.#connection.escape(names), purpose === 'overlap'));
+    const found = await rowsIn<Definition>(
+      this.#connection,
+      selectDefinitions(this.#connection.escape(names), purpose === 'overlap'),
+    );
+    const hiding = purpose === 'overlap' && !hidesTriggers.has(this.owner) ? await this.#mayHideTriggers(names) : [];
+    if (hiding.length === 0) return found;
+    // By default, this would also stop the programs that have no triggers.
+    if (this.#branch.strict) return [...found, ...hiding.map((name): Definition => [name, 'trigger', null])];
+    hidesTriggers.add(this.owner);
+    this.warn(
+      'MySQL may hide triggers from this user, so a statement beside a nested transaction can use uncommitted rows that they write. ' +
+        "Grant the user TRIGGER on each database that it writes to, or set the participant's option strict.",
+    );
+    return found;
   }
 
-  /** A refusal would also stop the programs that have no triggers. */
-  async #warnOfHiddenTriggers(): Promise<void> {
-    const [[version = '', database = ''] = []] = await rowsIn(this.#connection, 'SELECT VERSION(), DATABASE()');
-    // MariaDB lists a trigger for all who may write its table. A server that checks no privileges rejects SHOW GRANTS.
-    const grants = version.includes('MariaDB')
-      ? undefined
-      : await rowsIn(this.#connection, 'SHOW GRANTS').catch(() => undefined);
-    hidesTriggers.set(this.owner, grants !== undefined && !showsTriggers(grants.flat(), database));
-    if (this.hiddenTriggers === undefined) return;
-    this.warn(
-      'MySQL may hide triggers from this user, so a query beside a nested transaction can see uncommitted rows that they write. ' +
-        'Grant the user TRIGGER on the database.',
-    );
+  /** The names of the tables and databases whose triggers the user may not see. */
+  async #mayHideTriggers(names: readonly string[]): Promise<readonly string[]> {
+    const connection = this.#connection;
+    if (!grantsOf.has(this.owner)) {
+      const [[version = ''] = []] = await rowsIn(connection, 'SELECT VERSION()');
+      // MariaDB lists a trigger for all who may write its table. A server that checks no privileges rejects SHOW GRANTS.
+      const rows = version.includes('MariaDB')
+        ? undefined
+        : await rowsIn(connection, 'SHOW GRANTS').catch((error: unknown) => {
+            if ((error as { errno?: unknown }).errno !== preventedByOption) throw error;
+          });
+      grantsOf.set(this.owner, rows?.flat());
+    }
+    const grants = grantsOf.get(this.owner);
+    if (grants === undefined) return [];
+    const databases = await rowsIn(connection, selectDatabases(connection.escape(names)));
+    const hiding = databases.filter(([name = '']) => !showsTriggers(grants, name));
+    return hiding.some(([, isCurrent]) => isCurrent === '1') ? names : hiding.map(([name = '']) => name);
   }
 
   get hiddenTriggers(): HiddenTriggers | undefined {
-    return hidesTriggers.get(this.owner) === true ? this : undefined;
+    return hidesTriggers.has(this.owner) ? this : undefined;
   }
 
   async mayRunFor(texts: readonly string[]): Promise<boolean> {
@@ -361,13 +385,21 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     return opensOthers;
   }
 
-  async seesUncommitted(query: Query, limitMs: number): Promise<boolean> {
+  async seesUncommitted(statement: Query, limitMs: number): Promise<boolean> {
+    const text = plainReadOf(this.#connection.format(statement.text, statement.values as never), comparedRowsMax);
+    if (text === undefined) return false;
+    const query = { text };
     const at = (level: string): Promise<unknown> => this.#onSpare(query, level, limitMs).catch(() => undefined);
     const [committed, uncommitted] = [await at('READ COMMITTED'), await at('READ UNCOMMITTED')];
     if (committed === undefined || uncommitted === undefined || isDeepStrictEqual(committed, uncommitted)) return false;
+    // A write or locking read takes no snapshot, so its check must not either.
+    const own = traitsOf(statement.text).kind === 'read' ? text : (withLocks(text, 'FOR SHARE NOWAIT') as string);
+    const seen = await this.rowsOf({ text: own }).catch((error: unknown) => {
+      if ((error as { errno?: unknown }).errno !== lockedByOther) throw error;
+    });
     // The rows may be those of another connection, which may also have committed meanwhile.
     return (
-      isDeepStrictEqual(uncommitted, await this.rowsOf(query)) &&
+      isDeepStrictEqual(uncommitted, seen) &&
       isDeepStrictEqual(committed, await at('READ COMMITTED')) &&
       // A random result can differ too, but only an uncommitted row blocks this read.
       (await at('SERIALIZABLE')) === undefined

@@ -39,6 +39,10 @@ const commandPattern = new RegExp(
 const overlapProblem =
   'a statement overlaps with a nested transaction that stays open, and one connection cannot isolate them.';
 
+/** As with a visible trigger, a write that has waited in vain counts as following the transaction, which then cannot roll back. */
+const passesHiddenTrigger = ({ isOverdue, traits }: Call<unknown>): boolean =>
+  isOverdue === true && isRowWrite(traits());
+
 export class Savepoints<Result> {
   /** The joined connection itself. */
   readonly root: Borrower = { within: [], open: [], modes: {} };
@@ -156,7 +160,7 @@ export class Savepoints<Result> {
 
   #confirm(call: Call<Result>): Promise<boolean> | undefined {
     const others = this.#host.rows.hiddenTriggers === undefined ? [] : this.#othersOf(call.borrower);
-    if (others.length === 0) return undefined;
+    if (others.length === 0 || passesHiddenTrigger(call)) return undefined;
     return this.#spare.seesHiddenTrigger(call.statement, call.traits(), others).then((sees) => {
       if (sees) call.waitsFor = others;
       return !sees;
@@ -165,7 +169,7 @@ export class Savepoints<Result> {
 
   #accessOfCall(call: Call<Result>): Access {
     const { borrower, enclosing, traits, agreedAt, isOverdue } = call;
-    if (call.waitsFor?.some(({ isOpen }) => isOpen)) return 'conflicting';
+    if (call.waitsFor?.some(({ isOpen }) => isOpen) && !passesHiddenTrigger(call)) return 'conflicting';
     if (agreedAt === this.#sent) return 'independent';
     const others = this.#othersOf(borrower);
     if (!noteIndirectSettings(others, this.#indirect) && traits() !== harmless) return 'conflicting';

@@ -32,7 +32,7 @@ export interface OpenWrites {
 export interface HiddenTriggers {
   /** Whether one of these writes may use a table that it does not name. */
   mayRunFor(texts: readonly string[]): Promise<boolean>;
-  /** True only if the branch's uncommitted rows change the query's result. */
+  /** True only if the branch's uncommitted rows are among those that the statement uses. */
   seesUncommitted(query: Query, limitMs: number): Promise<boolean>;
 }
 
@@ -118,13 +118,13 @@ export class SpareReads {
     return current !== undefined && isDeepStrictEqual(current, await host.rowsOf(query));
   }
 
-  /** Whether the query sees uncommitted rows that only a hidden trigger of the `open` transactions can have written. */
+  /** Whether the statement uses uncommitted rows that only a hidden trigger of the `open` transactions can have written. */
   async seesHiddenTrigger(query: Query, traits: Traits, open: readonly OpenWork[]): Promise<boolean> {
     const triggers = this.#host.hiddenTriggers;
     const reads = await this.#indirect.load([withoutAssumedTables(traits)]);
     if (
       triggers === undefined ||
-      traits.kind !== 'read' ||
+      traits.kind === 'insert' ||
       reads.some((each) => each.tables === null || lasting.test(each.words))
     )
       return false;

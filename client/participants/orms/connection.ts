@@ -35,7 +35,14 @@ export interface OrmPool {
   borrow(): Promise<readonly [OrmConnection, release: () => unknown]>;
 }
 
-const templates = new WeakMap<object, Promise<OrmConnection>>();
+interface Template {
+  readonly connection: OrmConnection;
+  /** Its database, search path and time zone. */
+  readonly session: string;
+  comparison?: 'equal' | 'different';
+}
+
+const templates = new WeakMap<object, Promise<Template>>();
 const mysqlConversions = [
   'typeCast',
   'timezone',
@@ -69,26 +76,33 @@ export async function converterFor(sql: JoinedSql, pool: OrmPool): Promise<(conn
   if (pool.driverPool !== undefined && PoolWatch.has(pool.driverPool)) return (connection) => connection;
   const [lender] = pool.lender;
   const watch = PoolWatch.of(...pool.lender, pool.name);
-  watch.joined();
-  const isFirst = !templates.has(lender);
-  let own: string | undefined;
-  const inspect = async (): Promise<OrmConnection> => {
+  watch.joined(lenderOf(sql).isStrict === true);
+  const inspect = async (): Promise<Template> => {
     const [connection, release] = await watch.exempt(() => pool.borrow());
-    own = await describe(connection, sessionOf[dialect]).finally(release);
-    return connection;
+    return { connection, session: await describe(connection, sessionOf[dialect]).finally(release) };
   };
-  if (isFirst) templates.set(lender, inspect());
-  const template = await (templates.get(lender) as Promise<OrmConnection>).catch((error: unknown) => {
+  if (!templates.has(lender)) templates.set(lender, inspect());
+  const template = await (templates.get(lender) as Promise<Template>).catch((error: unknown) => {
     templates.delete(lender);
     throw error;
   });
-  const other = isFirst ? await lenderOf(sql).probe(sessionOf[dialect]) : undefined;
-  if (other !== undefined && other !== own) {
-    const problem = `${pool.name} (${own}) and the joined connection (${other}) differ in database, search path or local time at noon UTC.`;
-    process.emitWarning(`${problem} Give the participant's pool the same settings.`, 'DtpWarning');
-  }
+  await compareSessions(sql, template, sessionOf[dialect], pool.name);
   return (connection) =>
-    (dialect === 'mysql' ? likeMysql : likePostgres)(connection as unknown as OrmConnection, template);
+    (dialect === 'mysql' ? likeMysql : likePostgres)(connection as unknown as OrmConnection, template.connection);
+}
+
+async function compareSessions(sql: JoinedSql, template: Template, select: string, orm: string): Promise<void> {
+  const lender = lenderOf(sql);
+  if (template.comparison === 'equal' || (template.comparison === 'different' && lender.isStrict !== true)) return;
+  const [own, other] = [template.session, await lender.probe(select)];
+  if (other === undefined) return;
+  const hasWarned = template.comparison === 'different';
+  template.comparison = other === own ? 'equal' : 'different';
+  if (other === own) return;
+  const problem = `${orm} (${own}) and the joined connection (${other}) differ in database, search path or local time at noon UTC.`;
+  const advice = "Give the participant's pool the same settings.";
+  if (lender.isStrict === true) throw lender.refuse(problem, advice);
+  if (!hasWarned) process.emitWarning(`${problem} ${advice}`, 'DtpWarning');
 }
 
 /** The joined connection refuses both statements, and says what to do instead. */

@@ -49,6 +49,7 @@ class JoinedClient {
       borrow: () => new JoinedClient(this.#shared, savepoints.borrow(this.#borrower)),
       forOrm: async (level) => new JoinedClient(this.#shared, await savepoints.borrowAt(this.#borrower, level), true),
       nest: (work, parent) => savepoints.nest(this.#borrower, work, parent),
+      isStrict: guard.isStrict,
       probe: (select) =>
         guard.run(async () =>
           start?.awaitsSnapshot === true

@@ -101,9 +101,9 @@ export class Markers {
     await this.#run(flushing(this.#tables.own, branch), 'WRITE');
   }
 
-  async remembers(branch: string): Promise<boolean> {
+  async remembers(branch: string, from?: string): Promise<boolean> {
     if (await this.has(branch)) return true;
-    for (const table of this.#all) if ((await this.#run(isKeptSql(table, branch))).length > 0) return true;
+    for (const table of this.#all) if ((await this.#run(isKeptSql(table, branch, from))).length > 0) return true;
     return false;
   }
 
