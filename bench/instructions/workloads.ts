@@ -1,4 +1,5 @@
 /** The calls whose instructions are counted. One caller makes them, one after another. */
+import { z } from 'zod';
 import type { Database } from '../../client/database.ts';
 import type { Space } from '../../client/keys/space.ts';
 import { OrderEntry } from '../order-entry/application.ts';
@@ -9,7 +10,15 @@ import { loadShortLists, shortListCounts } from './short-lists.ts';
 /** The number of counted calls. */
 const usualCounts = { newOrder: 100, payment: 150, list: 100, put: 500, transfer: 400, get: 400 } as const;
 /** A versioned space adds a check to every other write, so these run only when they are named. */
-const spaceCounts = { spacePut: 500, versionedPut: 500, indexedUpdate: 200, versionedUpdate: 200 } as const;
+const spaceCounts = {
+  spacePut: 500,
+  versionedPut: 500,
+  indexedUpdate: 200,
+  versionedUpdate: 200,
+  schemaPut: 500,
+  versionedSchemaPut: 500,
+  guardedPut: 500,
+} as const;
 export const callCounts = { ...usualCounts, ...spaceCounts, ...shortListCounts } as const;
 export type WorkloadName = keyof typeof callCounts;
 export const workloadNames = Object.keys(callCounts) as WorkloadName[];
@@ -58,6 +67,17 @@ export async function loadWorkloads(
       return () => db.transaction(async (tx) => tx.set(key, { ...(await tx.get(key)), ...row }));
     };
   };
+  const schema = z.object({ owner: z.number(), text: z.instanceof(Uint8Array) });
+  const withSchema = (name: string, options: { version?: number }): Workload => {
+    let ticket: Space<z.infer<typeof schema>> | undefined;
+    return () => {
+      ticket ??= library.space(name, schema, options);
+      const [key, row] = [ticket(inputs.between(1, keys)), { owner: inputs.between(1, 10), text: value }];
+      return () => db.set(key, row);
+    };
+  };
+  // With this row, no version comes into force, so the coordinator checks the fields of each replaced row.
+  if (names.includes('guardedPut')) await db.set(['schema3', 0], {});
   const by = { owner: (row: Ticket): number => row.owner };
   return {
     ...(await loadShortLists(library, db, names)),
@@ -65,6 +85,9 @@ export async function loadWorkloads(
     versionedPut: inSpace({ version: 2 }),
     indexedUpdate: inSpace({ by }),
     versionedUpdate: inSpace({ version: 2, by }),
+    schemaPut: withSchema('schema1', {}),
+    versionedSchemaPut: withSchema('schema2', { version: 2 }),
+    guardedPut: withSchema('schema3', { version: 1 }),
     newOrder: ofKind('newOrder'),
     payment: ofKind('payment'),
     // The lines of two orders, about 20 rows.

@@ -9,6 +9,7 @@ import { featureRange, isFeatureKey } from '../wire/placement/feature-range.ts';
 import { reservedKey } from '../wire/placement/reserved-keys.ts';
 import { schemaVersionMax } from '../wire/values/schema-version.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
+import { noFields, parseShape, type Shape } from './declared-fields.ts';
 
 /** Of index functions with their helpers. */
 export interface SourceHashes {
@@ -68,6 +69,10 @@ export interface SpaceRecord {
   readonly isOfTenant?: boolean;
   /** For a space in tenants, whose lookups must not depend on the replica group of the state keys. */
   readonly states?: readonly RecordedState[];
+  /** What the schema that put the version into force declares (declared-fields.ts), if that is anything and is known completely. */
+  readonly fields?: string | undefined;
+  /** The same for the latest other schemas that have written since. Nodes add one before they store its rows. */
+  readonly otherFields?: readonly string[] | undefined;
   /** Null unless the migration to the version in force is unfinished. */
   readonly migration: MigrationProgress | null;
   /** Only clients read it. */
@@ -86,6 +91,22 @@ export const claimFor = (version: number, turn = -1): number => version + (turn 
 /** Negative if the claim is out of date, and positive if the record is. */
 export function compareClaim(claim: number, { version, turn = 0 }: SpaceRecord): number {
   return (claim % turnUnit) - version || (claim < turnUnit ? 0 : claim - claimFor(version, turn));
+}
+
+/** The variants of all recorded schemas. */
+export const recordedShape = ({ fields, otherFields = [] }: SpaceRecord): Shape =>
+  [fields, ...otherFields].flatMap((text) => parseShape(text) ?? []);
+
+export const listsFields = ({ fields = noFields, otherFields }: SpaceRecord, text: string): boolean =>
+  text === fields || otherFields?.includes(text) === true;
+
+/** Undefined if the record needs no change. The oldest schemas give way, and leave room for the rest of the record to grow. */
+export function withFields(record: SpaceRecord, text: string): SpaceRecord | undefined {
+  if (listsFields(record, text)) return undefined;
+  const next = { ...record, otherFields: [...(record.otherFields ?? []), text] };
+  while (next.otherFields.length > 1 && encodeSpaceRecord(next).length > 0.8 * spaceRecordBytesMax)
+    next.otherFields.shift();
+  return next;
 }
 
 /** The name of a space as it stands in encoded keys, without the bytes that begin and end a string. */
@@ -151,6 +172,8 @@ export function encodeSpaceRecord(record: SpaceRecord): Uint8Array {
     details,
     ...(turn !== undefined && { turn, isChangingTurn }),
     ...(hasTableIndexes === true && { hasTableIndexes }),
+    ...(record.fields !== undefined && { fields: record.fields }),
+    ...(record.otherFields !== undefined && { otherFields: record.otherFields }),
     ...(isTenant === true && { isTenant }),
     ...(isOfTenant === true && { isOfTenant, states }),
   });
@@ -165,13 +188,21 @@ export function decodeSpaceRecord(value: Value): SpaceRecord {
 }
 
 function isRecord(value: unknown): value is SpaceRecord {
-  const { version, newestRow, indexes, migration, turn = 0 } = (value ?? {}) as Record<string, unknown>;
+  const {
+    version,
+    newestRow,
+    indexes,
+    migration,
+    turn = 0,
+    otherFields = [],
+  } = (value ?? {}) as Record<string, unknown>;
   const { phase, rows } = (migration ?? {}) as Record<string, unknown>;
   return (
     isVersion(version) &&
     isVersion(newestRow) &&
     Array.isArray(indexes) &&
     indexes.every(isIndex) &&
+    Array.isArray(otherFields) &&
     Number.isSafeInteger(turn) &&
     (turn as number) >= 0 &&
     (migration === null || (typeof phase === 'string' && phase.length <= 100 && Number.isSafeInteger(rows)))

@@ -58,3 +58,17 @@ export function valueAt(root: unknown, path: FieldPath): unknown {
 export function setField(object: object, name: unknown, value: unknown): void {
   Object.defineProperty(object, name as string, { value, enumerable: true, writable: true, configurable: true });
 }
+
+/** Positions in arrays are left open, so that one name stands for the field in all elements. */
+export const fieldNameOf = (path: FieldPath): string =>
+  path.map((step) => (typeof step === 'string' ? step : '*')).join('.');
+
+/** The item of `dropFields` that names the field. `*` stands for any one step. */
+export function acceptedAs(path: FieldPath, dropFields: readonly string[]): string | undefined {
+  const name = fieldNameOf(path);
+  const steps = name.split('.');
+  return dropFields.find((given) => {
+    const pattern = given.split('.');
+    return pattern.length === steps.length && pattern.every((step, i) => step === '*' || step === steps[i]);
+  });
+}

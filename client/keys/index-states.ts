@@ -49,6 +49,10 @@ export const isOfOtherBuild = (state: unknown, { space, index }: DefinedIndex): 
   !hasBuild(state.builds, index.build) &&
   space.versioning?.namesIndex(index.name, state.version) !== true;
 
+/** Whether a definition with a version uses an index that was built without one, which any writer can have bypassed. */
+export const isBeingAdopted = (state: unknown, { space, index }: DefinedIndex): boolean =>
+  typeof state === 'boolean' && space.versioning !== undefined && !index.isOfTable;
+
 /** Whether the index is complete for this definition, as far as its state tells. */
 export function serves(state: unknown, defined: DefinedIndex): boolean {
   if (!mayServe(state, defined)) return false;

@@ -5,6 +5,7 @@ import { DtpError } from '../wire/errors.ts';
 import type { SchemaVersion } from '../wire/values/schema-version.ts';
 import { decodeValue, encodeVersioned } from '../wire/values/values.ts';
 import { droppedFields, valueAt, type FieldPath } from './field-paths.ts';
+import { declaredFieldsOf, type DeclaredFields } from './fields/declared.ts';
 import { isPlainObject } from './indexes.ts';
 import type { Key } from './keys.ts';
 import { rangeOf, type NumberRange } from './schema-range.ts';
@@ -92,6 +93,10 @@ export class Validator {
     return result?.issues === undefined ? result : undefined;
   }
 
+  get declared(): DeclaredFields {
+    return declaredFieldsOf(this.#schema);
+  }
+
   get hasMigrate(): boolean {
     return this.#migrate !== undefined;
   }
@@ -101,9 +106,14 @@ export class Validator {
     return this.#migrate !== undefined && this.tryRead(stored) === undefined;
   }
 
+  /** What `read` gives to the schema. */
+  inputFor(key: Key, stored: unknown): unknown {
+    return this.needsMigrate(stored) ? this.#migrate?.(stored, key) : stored;
+  }
+
   /** The fields of a stored value that `read` leaves out, apart from those that `migrate` removes. */
   strippedFields(key: Key, stored: unknown): FieldPath[] {
-    const input = this.needsMigrate(stored) ? this.#migrate?.(stored, key) : stored;
+    const input = this.inputFor(key, stored);
     return droppedFields(input, this.tryRead(input)?.value);
   }
 

@@ -168,7 +168,7 @@ export interface SpaceDefinition {
   readonly indexes: readonly Index[];
   /** Undefined for a definition without a version, whose rows have version 1. */
   readonly versioning?: Versioning | undefined;
-  /** Notes what the schema strips from the rows that it reads. @internal */
+  /** Without a version: notes what the schema strips from the rows that it reads. @internal */
   readonly stripped?: StrippedFields | undefined;
   /** For a definition that is stored in the cluster. It runs before the commit of each changed row, and gives the current definition. */
   readonly beforeWrite?: (tx: unknown, key: Key) => Promise<SpaceDefinition>;
@@ -323,7 +323,8 @@ function define(
   if (tenant !== undefined) placeInTenants(indexes, tenant, options.global);
   const names = indexes.map((index) => index.name);
   const versioning = version === undefined ? undefined : new Versioning(name, version, migrations, names);
-  return { name, tenant, validator, indexes, versioning, stripped: validator && new StrippedFields(validator) };
+  const stripped = versioning === undefined ? validator && new StrippedFields(validator) : undefined;
+  return { name, tenant, validator, indexes, versioning, stripped };
 }
 
 // Registered symbols: a space from the CommonJS copy of the package must work with a database from the ES module, and the reverse.

@@ -28,10 +28,6 @@ export class StrippedFields {
     this.#rows.set(encodeKey(key), paths.slice(0, namesMax));
   }
 
-  forgetRows(): void {
-    this.#rows.clear();
-  }
-
   /** The fields that this write erases, as text. It names each only once. */
   erasedBy(key: Key, written: Uint8Array): string | undefined {
     const paths = this.#rows.size === 0 ? undefined : this.#rows.get(encodeKey(key));

@@ -1,4 +1,4 @@
-/** Lets a program replace a row of a later schema version without losing the fields that its own schema does not declare. */
+/** Lets a program replace a row without losing the fields that its own schema does not declare. */
 import { isDeepStrictEqual } from 'node:util';
 import { inspect } from '../inspect.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -6,6 +6,7 @@ import { withExpiryOf, withoutExpiry } from '../wire/values/expiry.ts';
 import { schemaVersionOf } from '../wire/values/schema-version.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
 import { droppedFields, pathText, setField, valueAt, type FieldPath } from './field-paths.ts';
+import type { Omission } from './fields/undeclared.ts';
 import { isPlainObject } from './indexes.ts';
 import type { Key } from './keys.ts';
 import { schemaVersionFor, spaceOf, type SpaceDefinition } from './space.ts';
@@ -26,14 +27,28 @@ export function withUnknownFields(
   warn: (text: string) => void,
 ): Uint8Array {
   try {
-    const merged = new NewerRow(key, stored).mergedWith(value, warn);
+    const merged = new ReplacedRow(key, stored).mergedWith(value, warn);
     return stamped(key, withExpiryOf(value, encodeValue(merged)), schemaVersionOf(stored));
   } catch (error) {
     throw withKey(error, key);
   }
 }
 
-class NewerRow {
+export const undeclaredAdvice =
+  'If another program has added a field, raise the version there. If it was renamed, convert it with a function in a new version. ' +
+  'To erase it, name it in the dropFields of a new version in migrations.';
+
+/** Like `withUnknownFields`, for a row that is not newer. */
+export function withUndeclaredFields(key: Key, stored: Uint8Array, value: Uint8Array, omission: Omission): Uint8Array {
+  try {
+    const whole = new ReplacedRow(key, stored).completed(value, omission);
+    return stamped(key, withExpiryOf(value, encodeValue(whole)), schemaVersionOf(value));
+  } catch (error) {
+    throw withKey(error, key);
+  }
+}
+
+class ReplacedRow {
   readonly #key: Key;
   readonly #space: SpaceDefinition;
   readonly #bytes: Uint8Array;
@@ -52,11 +67,41 @@ class NewerRow {
     const visible = this.#read(decode(this.#bytes));
     if (visible === undefined)
       throw this.#refusal("does not fit this program's schema, so its new fields cannot be told apart");
-    const [written, merged] = [decode(bytes), decode(bytes)];
     // A loose schema shows the program fields that it does not declare, and a blind write lacks them.
-    const omitted = droppedFields(visible.value, written).filter((path) => !this.#declares(path));
+    const omitted = droppedFields(visible.value, decode(bytes)).filter((path) => !this.#declares(path));
     for (const path of omitted) this.#checkOmitted(path, visible.value, warn);
-    const unknown = [...droppedFields(stored, visible.value), ...omitted];
+    return this.#putBack(
+      bytes,
+      { stored, visible: visible.value },
+      [...droppedFields(stored, visible.value), ...omitted],
+      omitted,
+    );
+  }
+
+  completed(bytes: Uint8Array, omission: Omission): unknown {
+    const { fields } = omission;
+    const unclear = fields.find(({ kind }) => kind === 'unknown');
+    if (unclear !== undefined)
+      throw this.#cannotPutBack(unclear.path, 'the row does not fit the schema; delete it to replace it');
+    const paths = fields.map(({ path }) => path);
+    const whole = this.#putBack(
+      bytes,
+      omission,
+      paths,
+      paths.filter((_, i) => fields[i]?.kind === 'loose'),
+    );
+    if (this.#space.validator?.tryRead(decodeValue(encodeValue(whole))) !== undefined) return whole;
+    throw this.#cannotPutBack(paths[0] as FieldPath, 'the schema is strict');
+  }
+
+  /** `omitted` has those of the `unknown` fields that the program sees. */
+  #putBack(
+    bytes: Uint8Array,
+    { stored, visible }: Omit<Omission, 'fields'>,
+    unknown: FieldPath[],
+    omitted: FieldPath[],
+  ): unknown {
+    const [written, merged] = [decode(bytes), decode(bytes)];
     if (unknown.length === 0) return merged;
 
     const [expected, root] = [decode(bytes), { value: merged }];
@@ -67,7 +112,7 @@ class NewerRow {
       const place = depth === -1 ? path : path.slice(0, depth);
       const original = valueAt(stored, place);
       if (depth !== -1 && unchanged.has(original)) continue;
-      if (depth !== -1 && !isDeepStrictEqual(valueAt(visible.value, place), valueAt(written, place)))
+      if (depth !== -1 && !isDeepStrictEqual(valueAt(visible, place), valueAt(written, place)))
         throw this.#cannotPutBack(path, `this write changes ${pathText(place) || 'the collection'}`);
       if (depth !== -1) unchanged.add(original);
       const [parent, name] = [valueAt(root, ['value', ...place].slice(0, -1)), place.at(-1) ?? 'value'];
@@ -76,7 +121,7 @@ class NewerRow {
     }
     // With a union or a transform, a field that was put back can change how the others are read.
     for (const path of omitted)
-      setField(valueAt(expected, path.slice(0, -1)) as object, path.at(-1), valueAt(visible.value, path));
+      setField(valueAt(expected, path.slice(0, -1)) as object, path.at(-1), valueAt(visible, path));
     if (!isDeepStrictEqual(this.#read(decodeValue(encodeValue(root.value)))?.value, expected))
       throw this.#cannotPutBack(unknown[0] as FieldPath, 'it would change how the written value is read');
     return root.value;
@@ -124,6 +169,10 @@ class NewerRow {
     const message =
       `The row ${inspect(key)} of schema version ${schemaVersionOf(this.#bytes).version} ${problem}. ` +
       `This program has version ${schemaVersionFor(this.#space).version} of space ${inspect(space)}.`;
+    if (schemaVersionOf(this.#bytes).version <= schemaVersionFor(this.#space).version) {
+      const details = { space, key, reason: 'undeclared-field', advice: undeclaredAdvice, ...more };
+      return new DtpError('space-outdated', `${message} ${undeclaredAdvice}`, details);
+    }
     return new DtpError('space-outdated', message, { space, key, reason: 'newer-row', ...more });
   }
 }

@@ -15,6 +15,8 @@ export interface MigrationStep<Name extends string = string> {
   convert?: MigrationFunction | undefined;
   /** The indexes in which every row has the same values before and after this step. By default, `convert` counts as changing all. */
   keepsIndexes?: readonly Name[] | undefined;
+  /** The fields that this version removes, such as `lines.*.note`. Writes and `db.migrate` may erase them. */
+  dropFields?: readonly string[] | undefined;
 }
 
 /** By the version that they convert to. `null` stands for a function that was removed, so that older rows are refused. */
@@ -26,9 +28,10 @@ interface Step {
   readonly version: number;
   readonly convert: MigrationFunction | null | undefined;
   readonly keepsIndexes: readonly string[];
+  readonly dropFields?: readonly string[];
 }
 
-const stepNames: Record<keyof MigrationStep, true> = { convert: true, keepsIndexes: true };
+const stepNames: Record<keyof MigrationStep, true> = { convert: true, keepsIndexes: true, dropFields: true };
 
 /** It is also the schema version of the rows that its definition writes. */
 export class Versioning implements SchemaVersion {
@@ -92,6 +95,11 @@ export class Versioning implements SchemaVersion {
     return naming.length > 0 && naming.length === this.version - from;
   }
 
+  /** The `dropFields` of this version and the later ones. */
+  droppedSince(version: number): string[] {
+    return this.#steps.flatMap((step) => (step.version >= version ? (step.dropFields ?? []) : []));
+  }
+
   /** Whether a removed function stops all rows before this version. */
   refusesRowsBefore(version: number): boolean {
     return this.#steps.some((step) => step.version >= version && step.convert === null);
@@ -100,23 +108,31 @@ export class Versioning implements SchemaVersion {
 
 function stepOf(name: string, given: unknown, newest: number, indexes: readonly string[]): Step {
   const version = Number(name);
-  // Version 1 has nothing to convert, but it can keep the indexes that were built without a version.
+  // Version 1 has nothing to convert, but it can drop fields that were stored without a version.
   const lowest = isPlainObject(given) && !('convert' in given) ? 1 : 2;
   if (!/^[1-9]\d*$/.test(name) || version < lowest || version > newest)
     throw invalid('migrations', `functions for versions above 1 and up to the space's version ${newest}`, name);
   const argument = `migrations.${name}`;
   if (given === null || typeof given === 'function')
     return { version, convert: given as MigrationFunction | null, keepsIndexes: [] };
-  if (!isPlainObject(given)) throw invalid(argument, 'a function, { convert, keepsIndexes } or null', given);
+  if (!isPlainObject(given))
+    throw invalid(argument, 'a function, { convert, keepsIndexes, dropFields } or null', given);
   refuseUnknown(given, stepNames, argument);
-  const { convert, keepsIndexes = [] } = given;
+  const { convert, keepsIndexes = [], dropFields = [] } = given;
   // A function that is undefined by mistake, as in an import cycle, would leave the rows unconverted.
   if ('convert' in given && typeof convert !== 'function') throw invalid(`${argument}.convert`, 'a function', convert);
   // An earlier step may name an index that has been dropped since.
   const isName = (each: unknown): boolean => typeof each === 'string' && (version < newest || indexes.includes(each));
   if (!Array.isArray(keepsIndexes) || !keepsIndexes.every(isName))
     throw invalid(`${argument}.keepsIndexes`, `an array of names from by (${indexes.join(', ')})`, keepsIndexes);
-  return { version, convert: convert as MigrationFunction | undefined, keepsIndexes: keepsIndexes as string[] };
+  if (!Array.isArray(dropFields) || !dropFields.every((field) => typeof field === 'string'))
+    throw invalid(`${argument}.dropFields`, 'an array of the names of fields', dropFields);
+  return {
+    version,
+    dropFields,
+    convert: convert as MigrationFunction | undefined,
+    keepsIndexes: keepsIndexes as string[],
+  };
 }
 
 function apply(convert: MigrationFunction, version: number, key: Key, value: unknown): unknown {

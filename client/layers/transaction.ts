@@ -190,8 +190,9 @@ export class Transaction extends CoreTransaction {
     const [router, space] = [routerOf(this.db), spaceOf(key)];
     warnIfBypassed(router, key);
     if (space === undefined) return;
-    checkWrite(router, writerOf(router, space), key, change.kind === 'write' ? change.value : null);
-    if (isIndexed(key) || !claimAtOnce(router, this, space, seen)) completeBeforeCommit(this.db, this, key);
+    const value = change.kind === 'write' ? change.value : null;
+    checkWrite(router, writerOf(router, space), key, value);
+    if (isIndexed(key) || !claimAtOnce(router, this, key, value, seen)) completeBeforeCommit(this.db, this, key);
   }
 
   /** @internal */

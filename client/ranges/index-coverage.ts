@@ -173,8 +173,7 @@ export function isCoverageKnown(router: Router, defined: DefinedIndex, state: un
 
 /** A higher version may have changed a constant, a helper or a default. Unless it says that it keeps the index, only the rows tell. */
 function needsAllRows({ space: { versioning }, index }: DefinedIndex, state: unknown): boolean {
-  // Any writer could bypass an index that was built without a version.
-  const builtFor = isBuiltState(state) ? state.version : versioning?.version === 1 ? 0 : 1;
+  const builtFor = isBuiltState(state) ? state.version : 1;
   return versioning !== undefined && versioning.version > builtFor && !versioning.namesIndex(index.name, builtFor);
 }
 

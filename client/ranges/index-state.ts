@@ -6,6 +6,7 @@
  */
 import type { Router } from '../connection/routing.ts';
 import {
+  isBeingAdopted,
   isBuiltState,
   isClosedState,
   isOfOtherBuild,
@@ -55,7 +56,7 @@ const trusted = new WeakMap<Router | Moment, WeakMap<Index, Trust>>();
 
 /** Otherwise each page needs its own check. */
 const isLasting = (state: unknown, defined: DefinedIndex): boolean =>
-  !isBuiltState(state) || (state.isEnding !== true && !isOfOtherBuild(state, defined));
+  isBuiltState(state) ? state.isEnding !== true && !isOfOtherBuild(state, defined) : !isBeingAdopted(state, defined);
 
 /** The states of a space in tenants are copied to its record, which every replica group has. */
 function trustInRecord({ record, version, askedMs }: Stored, defined: DefinedIndex): Trust {
@@ -95,6 +96,7 @@ export async function requireAgreement(
   moment: Moment,
   options: OperationOptions,
 ): Promise<void> {
+  if (isBeingAdopted(state, defined)) return void (await compareRows(router, defined, moment, 'adoption'));
   await requireCoverage(router, defined, state, moment);
   if (isOfOtherBuild(state, defined)) await awaitComparison(router, defined, moment, options);
 }
@@ -141,7 +143,7 @@ export async function requireBuiltForPage(
   { trust, moment }: { readonly trust: Trust | null; readonly moment: Moment },
   options: OperationOptions,
 ): Promise<void> {
-  const isOwn = trust !== null && !isOfOtherBuild(trust.state, defined);
+  const isOwn = trust !== null && !isOfOtherBuild(trust.state, defined) && !isBeingAdopted(trust.state, defined);
   // This renews the trust. It is also right for a page whose timestamp lags behind a build that has just ended.
   if (isOwn && (await readTrust(router, defined, present, options))?.version === trust.version) return;
   await requireBuilt(router, defined, moment, options);

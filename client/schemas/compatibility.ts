@@ -111,8 +111,11 @@ export function inForce(
     if (inherited.length > 0) inherited.push(build);
     return withWriter({ ...index, same }, build, [...inherited, ...(sameIndexes ? statementOn(stated) : stated)]);
   });
+  const declared = space.validator?.declared;
   const record = {
     ...current,
+    fields: declared?.isComplete === true && declared.shape.length > 0 ? declared.text : undefined,
+    otherFields: undefined,
     version,
     indexes,
     turn: undefined,

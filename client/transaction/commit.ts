@@ -208,6 +208,8 @@ export class Commit implements Exchange {
       [Tag.commit, request, deadlineMs, number, this.#epoch, this.#protocol, lease, this.#wantsReservation, this.#body, operations];
     // Every write to a versioned space has claims, and `addNames` would copy the message.
     if (this.#order.claims !== undefined) (message as unknown[]).push({ claims: this.#order.claims });
+    if (this.#order.fields !== undefined) message = addNames(message, { fields: this.#order.fields });
+    if (this.#order.isBlind === true) message = addNames(message, { blind: true });
     if (this.#isNearby) message = addNames(message, { nearby: true });
     const waitsAfterMs = this.#committer.trace?.slowMs;
     if (waitsAfterMs !== undefined) message = addNames(message, { waitsAfterMs });

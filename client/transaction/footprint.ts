@@ -117,6 +117,9 @@ export interface Order {
   readonly level?: number;
   /** Flat: the name of a space, and the schema version in force that the writer's definition obeys. For one key, only the version. */
   readonly claims?: (string | number)[] | number;
+  readonly fields?: readonly string[] | undefined;
+  /** A row was read after its write, so the read does not mean that its fields were kept. */
+  readonly isBlind?: boolean;
   /** Its values may replace rows of a higher schema version. */
   readonly isRestore?: boolean;
 }
@@ -397,7 +400,12 @@ export class Footprint {
     const plain = orderOf(reads.sort(byPartitionAndKey), changes.sort(byPartitionAndKey));
     if (plain.operations !== null && this.hasRenewals) plain.level = levelOfRenewals;
     if (this.#extra !== undefined && this.#entries.size === limits.transactionKeysMax) plain.level = levelOfExtraKey;
-    if (this.#claims !== undefined && changes.length > 0) plain.claims = this.#claims.flatFor(changes);
+    const claims = this.#claims;
+    if (claims !== undefined && changes.length > 0) {
+      plain.claims = claims.flatFor(changes);
+      plain.fields = claims.fields;
+      plain.isBlind = changes.some(({ read, value, changedAs }) => read === 'seen' && value !== null && claims.isBlindWrite(changedAs));
+    }
     const order = this.wantsResults ? { wantsResults: true, ...plain } : plain;
     return ranges.length === 0 ? order : withRanges(order, ranges);
   }
@@ -433,7 +441,7 @@ export class Footprint {
 }
 
 /** Of entries sorted by partition and key. */
-function orderOf(reads: readonly Entry[], changes: readonly Entry[]): Order & { claims?: (string | number)[]; level?: number } {
+function orderOf(reads: readonly Entry[], changes: readonly Entry[]): { -readonly [Name in keyof Order]: Order[Name] } {
   const order = {
     reads: [] as (EncodedKey | Version)[], writes: [] as (EncodedKey | Value)[], operations: null as Operations | null,
     ranges: noRanges, partitions: [] as number[],

@@ -132,8 +132,13 @@ export class WriteCall extends Call<Written> implements Committer {
   }
 
   /** For a versioned space: the claims of the next attempt. */
-  protected setClaims(claims: NonNullable<Order['claims']>): void {
+  protected setClaims(claims: NonNullable<Order['claims']>, fields: Order['fields']): void {
     this.#order.claims = claims;
+    this.#order.fields = fields;
+  }
+
+  protected get encodedKey(): EncodedKey {
+    return this.#encoded;
   }
 
   /** The name of the transaction that has committed. */

@@ -14,6 +14,11 @@ export class SpaceClaims {
   #tables: Set<string> | undefined;
   #turns: Map<string, number> | undefined;
   #hasTenants = false;
+  /** Flat: a space, and what a schema declares that writes it. */
+  readonly #fields: string[] = [];
+  #hasOtherFields = false;
+  /** The writes that the client has not compared with their stored rows. */
+  #blindWrites: Set<Key | undefined> | undefined;
 
   /** For the keys of a versioned definition. If the version changes during the attempt, the lower claim has the commit refused. */
   addForDefinition(space: SpaceDefinition, version: number): void {
@@ -41,6 +46,30 @@ export class SpaceClaims {
   addTurn(space: string, turn: number): void {
     this.#turns ??= new Map();
     this.#turns.set(space, Math.min(turn, this.#turns.get(space) ?? turn));
+  }
+
+  addFields(space: string, text: string, isOther: boolean): void {
+    const fields = this.#fields;
+    this.#hasOtherFields ||= isOther;
+    for (let i = 0; i < fields.length; i += 2) if (fields[i] === space && fields[i + 1] === text) return;
+    fields.push(space, text);
+  }
+
+  /** Undefined if all schemas declare the fields of those in force. */
+  get fields(): readonly string[] | undefined {
+    return this.#hasOtherFields ? this.#fields : undefined;
+  }
+
+  addBlindWrite(key: Key): void {
+    (this.#blindWrites ??= new Set()).add(key);
+  }
+
+  removeBlindWrite(key: Key): void {
+    this.#blindWrites?.delete(key);
+  }
+
+  isBlindWrite(key: Key | undefined): boolean {
+    return this.#blindWrites?.has(key) === true;
   }
 
   versionOf(space: string): number | undefined {

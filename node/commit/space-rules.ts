@@ -56,7 +56,15 @@ const tenantStamp = 2 ** 33;
 const turnsInStamp = 2 ** 18;
 const noKeys: readonly Key[] = [];
 
-export const stampOf = ({ version, newestRow, hasTableIndexes, isTenant, turn = 0 }: SpaceRecord): number =>
+export const stampOf = ({
+  version,
+  newestRow,
+  hasTableIndexes,
+  isTenant,
+  turn = 0,
+  otherFields,
+}: SpaceRecord): number =>
+  (otherFields === undefined ? 0 : turnsInStamp * 2 * tenantStamp) +
   (turn % turnsInStamp) * 2 * tenantStamp +
   (isTenant === true ? tenantStamp : 0) +
   ((hasTableIndexes === true ? schemaVersionMax + 1 : 0) + version) * (schemaVersionMax + 1) +

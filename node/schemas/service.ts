@@ -4,12 +4,15 @@ import {
   decodeSpaceRecord,
   encodeSpaceRecord,
   isSpaceRow,
+  noSpaceRecord,
   prefixesOfSpace,
   spaceIdOfKey,
   spaceKeyPrefix,
   spaceNameOfId,
   spaceRecordsMax,
+  spaceRecordBytesMax,
   spaceRowKey,
+  withFields,
   type SpaceId,
   type SpaceRecord,
 } from '../../client/formats/space-record.ts';
@@ -30,7 +33,7 @@ import type { SpaceRecords } from '../commit/coordinator/space-checks.ts';
 import type { ReadEntry } from '../commit/reads/quorum-reads.ts';
 import type { Ledger as TransactionTable } from '../commit/replica/ledger.ts';
 import type { TxnRecord } from '../commit/replica/record.ts';
-import { stampOf, type SpaceRule, type SpaceRules } from '../commit/space-rules.ts';
+import type { SpaceRule, SpaceRules } from '../commit/space-rules.ts';
 import { ClusterRows, type ClusterRowsOptions, type RowPage } from '../ledger/cluster-rows.ts';
 import { Tasks, wait, type Task, type TasksOptions } from '../ledger/tasks.ts';
 import { levelRefusal, type LevelSources } from '../membership/level-refusal.ts';
@@ -57,6 +60,10 @@ const tooManySpaces = [
   'change-refused',
   `the database has reached its limit of ${spaceRecordsMax} versioned spaces`,
 ] as const;
+const recordIsFull = [
+  'change-refused',
+  'the record of the space has no room for another schema: migrate to a new version',
+] as const;
 
 export class SchemaService implements SpaceRecords {
   readonly copies: RecordCopies;
@@ -64,7 +71,7 @@ export class SchemaService implements SpaceRecords {
   readonly #tasks: Tasks;
   readonly #rows: ClusterRows;
   readonly #enforcement: Enforcement;
-  /** The spaces whose `newestRow` this node is raising. */
+  /** The spaces whose `newestRow` or `otherFields` this node is changing. */
   readonly #raising = new Set<SpaceId>();
   /** The undecided votes in a space that this replica had at the first probe for its rule. They include all from before it. */
   readonly #earlierVotes = new WeakMap<SpaceRule, TxnRecord[]>();
@@ -110,15 +117,17 @@ export class SchemaService implements SpaceRecords {
     return this.#isClosed && body.readKeys.includes(restoreKey);
   }
 
-  admitRows(id: SpaceId, version: number): Refusal {
+  admitRows(id: SpaceId, version: number, fields?: string): Refusal {
     const refusal = this.#refusalFor(id);
     if (refusal !== null) return refusal;
     if (this.#options.spaceRules.get(id) === undefined && this.#isFull) return tooManySpaces;
     if (!this.#raising.has(id)) {
+      const next = withRows(this.#options.spaceRules.get(id)?.record ?? noSpaceRecord, version, fields);
+      if (encodeSpaceRecord(next).length > spaceRecordBytesMax) return recordIsFull;
       const end = (): void => void this.#raising.delete(id);
       this.#raising.add(id);
       // The client repeats its commit, which starts this again after a failure.
-      this.#tasks.run(this.#raise(id, version), end, end);
+      this.#tasks.run(this.#raise(id, version, fields), end, end);
     }
     return ['not-ready', `the nodes are recording schema version ${version} of space "${spaceNameOfId(id)}"`];
   }
@@ -231,16 +240,18 @@ export class SchemaService implements SpaceRecords {
       throw new DtpError('change-refused', `"${spaceNameOfId(id)}" is the name of tenants`);
     const newestRow = Math.max(old.newestRow, wanted.newestRow, wanted.version);
     const value = encodeSpaceRecord({ ...wanted, newestRow });
+    if (value.length > spaceRecordBytesMax) throw new DtpError(...recordIsFull);
     const version = yield* this.#rows.commit([key, stored.version], [key, value, spaceRowKey(id), value]);
     this.#options.notices.learn(key, version, value);
     return { version, value };
   }
 
   /** It need not wait for enforcement: a replica that votes for such a row has the new record on disk. */
-  *#raise(id: SpaceId, newestRow: number): Task<void> {
+  *#raise(id: SpaceId, newestRow: number, fields: string | undefined): Task<void> {
     const stored = yield* this.#read(id);
     const record = decodeSpaceRecord(stored.value);
-    if (stampOf({ ...record, newestRow }) > stampOf(record)) yield* this.#write(id, stored, { ...record, newestRow });
+    const next = withRows(record, newestRow, fields);
+    if (next !== record) yield* this.#write(id, stored, next);
   }
 
   /** Writes only the system keys, because the rows come with the backup. A restore that was given up may have left some. */
@@ -274,6 +285,11 @@ export class SchemaService implements SpaceRecords {
     const problem = `the record of space "${spaceNameOfId(id)}" is not yet enforced by ${missing.join(', ')}`;
     throw new DtpError('unavailable', `${problem}: see dtp status`);
   }
+}
+
+function withRows(record: SpaceRecord, newestRow: number, fields: string | undefined): SpaceRecord {
+  const raised = newestRow > record.newestRow ? { ...record, newestRow } : record;
+  return fields === undefined ? raised : (withFields(raised, fields) ?? raised);
 }
 
 /** The progress of a migration counts the rows of all tenants. */

@@ -1,10 +1,10 @@
 /** Converts the encoded rows of a file or a backup to the version of `--definitions`. */
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import type { Database, Key } from '../../index.ts';
-import { setField, valueAt } from '../../keys/field-paths.ts';
+import { acceptedAs, setField, valueAt } from '../../keys/field-paths.ts';
 import { isPlainObject } from '../../keys/indexes.ts';
 import { schemaVersionFor, spaceOf } from '../../keys/space.ts';
-import { convertedOf, decodeOf, needsConversion, reencoded, stamped, strippedFieldsOf } from '../../keys/stored.ts';
+import { convertedOf, decodeOf, reencoded, stamped, strippedFieldsOf } from '../../keys/stored.ts';
 import { missingFunction, recordForTools } from '../../layers/versions/newest-version.ts';
 import { routerOf } from '../../router-of.ts';
 import { withExpiryOf } from '../../wire/values/expiry.ts';
@@ -15,7 +15,7 @@ import { InputError } from '../exit-codes.ts';
 
 /**
  * The stored value as a migration would leave it, with its expiry. No later migration may come to store its defaults and the results of
- * its schema's transformations. Without a function to apply, it keeps the fields that the schema strips.
+ * its schema's transformations. It keeps the fields that the schema strips, unless `dropFields` names them.
  */
 export function inCurrentVersion(key: Key, value: Uint8Array): Uint8Array {
   const space = spaceOf(key);
@@ -30,10 +30,10 @@ export function inCurrentVersion(key: Key, value: Uint8Array): Uint8Array {
     return value;
   }
   const converted = reencoded(key, value);
-  const hasFunction = needsConversion(key, value) || space.validator?.needsMigrate(convertedOf(key, value)) === true;
-  const stripped = hasFunction ? [] : strippedFieldsOf(key, value);
+  const dropFields = space.versioning.droppedSince(version);
+  const stripped = strippedFieldsOf(key, value).filter((path) => acceptedAs(path, dropFields) === undefined);
   if (stripped.length === 0) return converted;
-  const [stored, whole] = [convertedOf(key, value), convertedOf(key, converted)];
+  const [stored, whole] = [space.validator?.inputFor(key, convertedOf(key, value)), convertedOf(key, converted)];
   for (const path of stripped) {
     const parent = valueAt(whole, path.slice(0, -1));
     if (isPlainObject(parent)) setField(parent, path.at(-1), valueAt(stored, path));

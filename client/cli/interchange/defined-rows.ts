@@ -3,12 +3,13 @@ import { isDeepStrictEqual } from 'node:util';
 import type { RawCluster } from '../../backup/cluster.ts';
 import { isSameValue, keyOf, type Pair, type Row } from '../../backup/rows.ts';
 import { writeAsTheyAre } from '../../backup/writer.ts';
+import { noFields } from '../../formats/declared-fields.ts';
 import { spaceNameOfId } from '../../formats/space-record.ts';
 import { spaceIdOfIndex } from '../../formats/tenant-keys.ts';
 import { DtpError, type Database, type Key } from '../../index.ts';
 import { decodeKey, type EncodedKey } from '../../keys/keys.ts';
 import { spaceOf } from '../../keys/space.ts';
-import { decodeOf } from '../../keys/stored.ts';
+import { decodeOf, strippedFieldsOf } from '../../keys/stored.ts';
 import { untilDeadline } from '../../layers/calls/writes.ts';
 import type { Definitions } from '../../layers/definitions.ts';
 import { inHalves, inSlices } from '../../ranges/steps.ts';
@@ -137,6 +138,10 @@ export class DefinedRows {
           if ((found.value === null ? 0 : found.version) !== seen) return false;
           if (value === null) tx.delete(key);
           else tx.writeValue(key, value);
+          // The row keeps fields that its schema does not declare, as if it were written without one.
+          const space = spaceOf(key);
+          if (value !== null && space?.versioning !== undefined && strippedFieldsOf(key, value).length > 0)
+            tx.footprint.claims.addFields(space.name, noFields, true);
           return true;
         }),
       );

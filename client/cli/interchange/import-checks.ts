@@ -77,15 +77,12 @@ export class RecordEncoder {
     const version = schemaVersion ?? (this.#options.key === undefined ? 1 : current.version);
     if (version < (this.oldest.get(name)?.version ?? Infinity)) this.oldest.set(name, { key, version });
     const oldestReader = entry.schemaVersion === undefined ? versioning?.oldestReaderAt(version) : entry.oldestReader;
-    const value = encodeFor(
-      key,
+    const input =
       schemaVersion === undefined
         ? entry.value
-        : convertedOf(key, encodeAsItIs({ ...entry, schemaVersion, oldestReader })),
-    );
-    // A migration function removes fields on purpose.
-    const isConverted = (schemaVersion ?? current.version) < current.oldestReader;
-    const [field] = isConverted || this.#dropped ? [] : droppedFields(entry.value, decodeOf(key, value));
+        : convertedOf(key, encodeAsItIs({ ...entry, schemaVersion, oldestReader }));
+    const value = encodeFor(key, input);
+    const [field] = this.#dropped ? [] : droppedFields(input, decodeOf(key, value));
     if (field !== undefined)
       this.#dropped = `The schema drops the field ${JSON.stringify(pathText(field))} of ${formatKey(key)}, and perhaps others.`;
     return value;

@@ -22,11 +22,11 @@ const collections = 'element type item items rest valueType value catchall seque
 /** Ends a recursive schema that makes a new one for each level. */
 const depthMax = 12;
 
-function partsOf(schema: Parts): Parts {
+export function partsOf(schema: Parts): Parts {
   return ((schema['_zod'] as Parts | undefined)?.['def'] ?? schema['_def'] ?? schema['inner'] ?? schema) as Parts;
 }
 
-function fieldsOf({ shape, entries, required, optional }: Parts): [string, unknown][] {
+export function fieldsOf({ shape, entries, required, optional }: Parts): [string, unknown][] {
   const listed = ([required, optional].filter(Array.isArray).flat() as Parts[]).map((field): [string, unknown] => {
     const { key, value, ...rest } = partsOf(field);
     return [String(key), { ...rest, wrapped: value }];

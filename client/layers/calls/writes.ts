@@ -1,6 +1,7 @@
 /** Writes of one key that depend on what is stored: those with a condition or an index, and those that keep the value or the expiry. */
 import { expiring, renewalOf, valueExpiryNames, type Expiry } from '../../keys/expiring.ts';
 import type { Key } from '../../keys/keys.ts';
+import { spaceOf } from '../../keys/space.ts';
 import { encodeFor } from '../../keys/stored.ts';
 import { checkOperationOptions, flagOf, invalid, operationOptionNames, refuseUnknown } from '../../options.ts';
 import type { TransactionOptions, WriteOptions } from '../../options.ts';
@@ -40,6 +41,11 @@ export async function setIf(
       tx.writeValue(key, bytes);
       if (keeps) keepExpiry(tx, key);
     });
+  // As a transaction, it could overtake an earlier write that is being repeated.
+  if (!keeps && condition === 'any' && !isIndexed(key) && spaceOf(key)?.versioning !== undefined) {
+    const { timeoutMs, signal, protocol } = options;
+    return writeCall(db, key, bytes, { timeoutMs, signal, protocol }).begin();
+  }
   return keeps && condition === 'any'
     ? onNode(db, 'replace', key, bytes, options, inTransaction)
     : inTransaction(options);

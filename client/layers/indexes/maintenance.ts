@@ -15,16 +15,23 @@ import type { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { releaseGlobal, takeGlobal, takenElsewhere } from '../tenants/global-entries.ts';
 import { beforeWrite } from '../versions/admission.ts';
-import { prepareRow } from '../versions/row-writes.ts';
+import { keepFields, prepareRow } from '../versions/row-writes.ts';
 import { warnOfErasedFields } from '../versions/write-warnings.ts';
 import { requireEntries } from './entry-check.ts';
-import { entriesOf, entryValue, knownEntriesOf } from './entries.ts';
+import { entriesOf, entryValue, knownEntriesOf, type Entries } from './entries.ts';
 import { markIfEmpty } from './first-write.ts';
 import { Inserts } from './inserts.ts';
 import { UnchangedEntries } from './unchanged-entries.ts';
 import { Claims, holderOf, requireFree } from './unique.ts';
 
 type ChangedRows = Map<EncodedKey, Key>;
+
+interface Plan {
+  readonly row: EncodedKey;
+  readonly entries: Entries;
+  readonly renewed: ReadonlySet<EncodedKey>;
+  readonly value: Uint8Array;
+}
 
 /** By attempt: the changed rows whose entries are not written yet. */
 const changedRows = new WeakMap<object, ChangedRows>();
@@ -74,7 +81,7 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
   const inserts = new Inserts(routerOf(db), tx);
   const unchanged = new UnchangedEntries(routerOf(db), tx, inserts.mayPresume);
   const plans = await Promise.all(
-    [...rows].map(async ([row, key]) => {
+    [...rows].map(async function planOf([row, key]): Promise<Plan | undefined> {
       const given = spaceOf(key) as SpaceDefinition;
       const space = given.beforeWrite === undefined ? given : await given.beforeWrite(tx, key);
       const admission = await prepareRow(db, tx, space, key);
@@ -101,6 +108,12 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
         admission === undefined && markIfEmpty(db, space),
         ...mayBeTaken.map((entry) => requireFree(tx, space, row, entry)),
       ]);
+      if (before.value !== null && tx.footprint.claims.isBlindWrite(key)) {
+        const change = tx.changeOf(key);
+        await keepFields(routerOf(db), tx, key, admission);
+        // A loose schema shows the kept fields to the index functions.
+        if (tx.changeOf(key) !== change) return planOf([row, key]);
+      }
       const oversizedBefore: DtpError[] = [];
       const former = knownEntriesOf(space, row, before.value, indexes, oversizedBefore);
       const obsolete = [...former].filter(([encoded]) => !entries.has(encoded));

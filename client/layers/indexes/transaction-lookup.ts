@@ -4,7 +4,7 @@
  */
 import { rowKeyAt } from '../../formats/index-entry.ts';
 import { spaceIdOf } from '../../formats/space-record.ts';
-import { isOfOtherBuild, serves, type BuiltState } from '../../keys/index-states.ts';
+import { isBeingAdopted, isOfOtherBuild, serves, type BuiltState } from '../../keys/index-states.ts';
 import { hasOwnForm } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey, type EncodedKey } from '../../keys/keys.ts';
@@ -17,6 +17,7 @@ import {
   isVersioned,
   knownTrust,
   notBuilt,
+  requireAgreement,
   requireBuilt,
   type Trust,
 } from '../../ranges/index-state.ts';
@@ -77,6 +78,7 @@ export function lookUp(
   let own: Found[] | null = null;
   let targets = new Map<EncodedKey, Target>();
   let isDone = false;
+  let comparesAgain = false;
   const read = (key: EncodedKey): Promise<Stored> => tx.committedValue(decodeParts(key));
   let trust: Trust | null = null;
   // Creating and aborting the signal is expensive, so this is called only if a request is needed.
@@ -93,6 +95,10 @@ export function lookUp(
     const state = await tx.get(lookup.index.stateKey);
     if (!serves(state, lookup)) throw notBuilt(lookup, state, tx.moment);
     if (isOfOtherBuild(state, lookup)) await validateRows(db, tx, lookup, state);
+    if (!isBeingAdopted(state, lookup) || comparesAgain) return;
+    // The attempt may go on to read a write that bypasses the index. Validating all rows would starve it beside any writer.
+    comparesAgain = true;
+    attempt.beforeCommit('rows', () => requireAgreement(router, lookup, state, tx.moment, {}));
   };
 
   const page = async (count: number): Promise<Found[]> => {

@@ -38,7 +38,7 @@ export class Claims {
   /** @throws DtpError `unique-violation`. */
   add(row: EncodedKey, [encoded, entry]: readonly [EncodedKey, IndexEntry]): void {
     const other = this.#rows.get(encoded);
-    if (other !== undefined) throw uniqueViolation(entry, row, other);
+    if (other !== undefined && other !== row) throw uniqueViolation(entry, row, other);
     this.#rows.set(encoded, row);
   }
 }

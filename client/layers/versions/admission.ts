@@ -1,6 +1,8 @@
 /** Decides whether a versioned definition may write, and what its commits claim. It asks once for each version in force. */
 import type { Router } from '../../connection/routing.ts';
+import { noFields } from '../../formats/declared-fields.ts';
 import { inspect } from '../../inspect.ts';
+import { fieldsTextOf } from '../../keys/fields/undeclared.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { requireCoverage } from '../../ranges/index-coverage.ts';
 import { present } from '../../ranges/instant.ts';
@@ -75,6 +77,8 @@ async function decide(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?
   announceBuild(router, space, record);
   return {
     claim: record.version,
+    fields: fieldsTextOf(space),
+    hasOtherFields: fieldsTextOf(space) !== (record.fields ?? noFields),
     indexes: record.version === 0 ? space.indexes : indexesInForce(space, record),
     checksEntries: record.version > 0 && record.version < version && record.migration === null,
   };

@@ -12,6 +12,8 @@ import type { Handle } from '../handle.ts';
 import { admit, beforeWrite } from './admission.ts';
 import { writerOf } from './writer.ts';
 
+const readsRowsMs = 60_000;
+
 /** Undefined if another attempt would be refused too. */
 export function repairAfter(db: Handle, error: DtpError, { claims, entries }: Footprint): Promise<unknown> | undefined {
   const { space: name, reason, key } = error.details as { space: string; reason: string; key: Key };
@@ -37,7 +39,8 @@ export function repairAfter(db: Handle, error: DtpError, { claims, entries }: Fo
   }
   if (refused?.change?.kind !== 'write') return undefined;
   const writer = writerOf(routerOf(db), space);
-  writer.outdatedVersion = Math.max(writer.outdatedVersion, schemaVersionFor(space).version);
+  if (reason === 'undeclared-field') writer.readsRowsUntilMs = routerOf(db).nowMs() + readsRowsMs;
+  else writer.outdatedVersion = Math.max(writer.outdatedVersion, schemaVersionFor(space).version);
   return Promise.resolve();
 }
 

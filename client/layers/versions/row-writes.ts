@@ -1,7 +1,8 @@
-/** Makes the changes of a transaction obey schema versions: the claim, and the rows of newer programs. */
+/** Makes the changes of a transaction obey schema versions: the claim, and the fields that the program does not know. */
 import type { Router } from '../../connection/routing.ts';
+import { keepsFields, omissionOf } from '../../keys/fields/undeclared.ts';
 import type { Key } from '../../keys/keys.ts';
-import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
+import { schemaVersionFor, spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { withUnknownFields } from '../../keys/unknown-fields.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
@@ -9,16 +10,33 @@ import type { Value } from '../../wire/messages/transaction.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
 import type { Handle } from '../handle.ts';
 import { admit, admitAgain, knownAdmission } from './admission.ts';
+import { withKeptFields } from './kept-fields.ts';
 import { writerOf, type Admission } from './writer.ts';
 
+function readsRows(router: Router, space: SpaceDefinition): boolean {
+  const { outdatedVersion, readsRowsUntilMs } = writerOf(router, space);
+  return (
+    schemaVersionFor(space).version <= outdatedVersion ||
+    (readsRowsUntilMs > -Infinity && router.nowMs() < readsRowsUntilMs)
+  );
+}
+
+function claim(tx: Transaction, space: SpaceDefinition, admission: Admission): void {
+  tx.claimForDefinition(space, admission.claim);
+  tx.footprint.claims.addFields(space.name, admission.fields, admission.hasOtherFields);
+}
+
 /** Returns false if the change needs `prepareRow` before the commit. `seen` is the stored value, if the attempt has read one. */
-export function claimAtOnce(router: Router, tx: Transaction, space: SpaceDefinition, seen: Value): boolean {
-  const { version } = schemaVersionFor(space);
-  if (version <= writerOf(router, space).outdatedVersion || version < schemaVersionOf(seen).version) return false;
+export function claimAtOnce(router: Router, tx: Transaction, key: Key, value: Value, seen: Value): boolean {
+  const space = spaceOf(key) as SpaceDefinition;
+  if (readsRows(router, space) || schemaVersionFor(space).version < schemaVersionOf(seen).version) return false;
   if (space.versioning === undefined) return true;
   const admission = knownAdmission(router, space);
   if (admission === undefined) return false;
-  tx.claimForDefinition(space, admission.claim);
+  claim(tx, space, admission);
+  if (value === null || !keepsFields(space)) return true;
+  if (seen !== null) return omissionOf(key, seen, value) === undefined;
+  tx.footprint.claims.addBlindWrite(key);
   return true;
 }
 
@@ -29,18 +47,35 @@ export async function prepareRow(
   space: SpaceDefinition,
   key: Key,
 ): Promise<Admission | undefined> {
-  const writer = writerOf(routerOf(db), space);
   const deadlineAtMs = routerOf(db).nowMs() + tx.attempt().remainingMs;
   const admission =
     space.versioning && (await admit(db, space).catch((error: unknown) => admitAgain(db, space, error, deadlineAtMs)));
-  if (admission !== undefined) tx.claimForDefinition(space, admission.claim);
+  if (admission !== undefined) claim(tx, space, admission);
   const change = tx.changeOf(key);
-  const mayBeNewer = schemaVersionFor(space).version <= writer.outdatedVersion || tx.hasRead(key);
-  if (change.kind !== 'write' || change.value === null || !mayBeNewer) return admission;
-  const { value: stored } = await tx.committedValue(key);
-  if (stored !== null && schemaVersionOf(stored).version > schemaVersionOf(change.value).version) {
-    const value = withUnknownFields(key, stored, change.value, (text) => writer.warnOnce('kept field', text));
-    tx.replaceChange(key, { kind: 'write', value });
-  }
+  if (change.kind !== 'write' || change.value === null) return admission;
+  if (readsRows(routerOf(db), space) || tx.hasRead(key)) await keepFields(routerOf(db), tx, key, admission);
+  else if (keepsFields(space)) tx.footprint.claims.addBlindWrite(key);
   return admission;
+}
+
+/** Puts the fields that the program does not know into the pending write. */
+export async function keepFields(
+  router: Router,
+  tx: Transaction,
+  key: Key,
+  admission: Admission | undefined,
+): Promise<void> {
+  const [space, change] = [spaceOf(key) as SpaceDefinition, tx.changeOf(key)];
+  if (change.kind !== 'write' || change.value === null) return;
+  const { value: stored } = await tx.committedValue(key);
+  tx.footprint.claims.removeBlindWrite(key);
+  if (stored === null) return;
+  let { value } = change;
+  const { version } = schemaVersionOf(value);
+  if (schemaVersionOf(stored).version > version)
+    value = withUnknownFields(key, stored, value, (text) => writerOf(router, space).warnOnce('kept field', text));
+  // A change of the expiry alone leaves the row in its version.
+  else if (admission !== undefined && keepsFields(space) && version === schemaVersionFor(space).version)
+    value = await withKeptFields(router, key, stored, value, admission.claim);
+  if (value !== change.value) tx.replaceChange(key, { kind: 'write', value });
 }

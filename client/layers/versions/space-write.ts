@@ -1,5 +1,6 @@
 /** A blind write through the definition of a space without indexes. It takes one round trip, unless a node refuses it. */
-import { encodeKey, type Key } from '../../keys/keys.ts';
+import { expiringLike } from '../../keys/expiring.ts';
+import type { Key } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import type { WriteOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
@@ -11,7 +12,7 @@ import type { Handle } from '../handle.ts';
 import { afterEarlierWrites } from '../indexes/write-order.ts';
 import { admit, admitAgain, knownAdmission } from './admission.ts';
 import { checkWrite } from './write-warnings.ts';
-import { writerOf, type Admission, type RepeatedWrite, type SpaceWriter } from './writer.ts';
+import { writerOf, type Admission, type BlindWrite, type SpaceWriter } from './writer.ts';
 
 type Operation = 'expire' | 'replace';
 
@@ -36,7 +37,8 @@ class SpaceWrite extends WriteCall {
   readonly #operation: Operation | undefined;
   readonly #space: SpaceDefinition;
   readonly #writer: SpaceWriter;
-  readonly #number: number;
+  #write: BlindWrite | undefined;
+  #isRepeated = false;
   #claim: number | undefined;
   #refusals = 0;
 
@@ -50,14 +52,35 @@ class SpaceWrite extends WriteCall {
     this.#space = spaceOf(key) as SpaceDefinition;
     this.#writer = writerOf(this.router, this.#space);
     checkWrite(this.router, this.#writer, key, operation === 'expire' ? null : value);
-    this.#number = this.#writer.writes;
   }
 
   protected override start(): void {
+    this.#write ??= this.#enter();
     if (this.#space.versioning === undefined) return super.start();
     const admission = knownAdmission(this.router, this.#space);
     if (admission === undefined) this.#sendWhenAdmitted();
     else this.#send(admission);
+  }
+
+  #enter(): BlindWrite {
+    const write: BlindWrite = { operation: this.#operation, isAnswered: false };
+    const ofKey = this.#writer.blindWrites.get(this.encodedKey);
+    if (ofKey !== undefined) ofKey.last.later = write;
+    this.#writer.blindWrites.set(this.encodedKey, { count: (ofKey?.count ?? 0) + 1, last: write });
+    return write;
+  }
+
+  #leave(): void {
+    const ofKey = this.#writer.blindWrites.get(this.encodedKey);
+    if (ofKey !== undefined && --ofKey.count === 0) this.#writer.blindWrites.delete(this.encodedKey);
+  }
+
+  protected override release(): void {
+    super.release();
+    if (this.#write === undefined) return;
+    this.#write.isAnswered = true;
+    this.#write.onAnswer?.forEach((wake) => wake());
+    if (!this.#isRepeated) this.#leave();
   }
 
   #sendWhenAdmitted(refusedClaim?: number): void {
@@ -71,36 +94,28 @@ class SpaceWrite extends WriteCall {
 
   #send(admission: Admission): void {
     this.#claim = admission.claim;
-    this.setClaims(admission.claim);
+    this.setClaims(admission.claim, admission.hasOtherFields ? [this.#space.name, admission.fields] : undefined);
     super.start();
   }
 
   override committed(version: Version, isLast: boolean): void {
-    if (this.#writer.repeated.size > 0) {
-      for (const earlier of this.#writer.repeated.get(encodeKey(this.#key)) ?? []) {
-        if (earlier.number > this.#number) continue;
-        if (this.#operation === 'expire') earlier.keepsExpiry = true;
-        else if (this.#operation === undefined) earlier.overtakenBy = { version, transaction: this.transaction };
-      }
-    }
+    (this.#write as BlindWrite).written = { version, transaction: this.transaction };
     super.committed(version, isLast);
   }
 
   override commitFails(error: DtpError): void {
     const reason = error.code === 'space-outdated' ? error.details['reason'] : undefined;
-    if (reason === 'newer-row') return this.succeed(this.#repeatAfterRead());
+    if (reason === 'newer-row' || reason === 'undeclared-field') return this.succeed(this.#repeatAfterRead());
     if (reason !== 'claim' || this.#claim === undefined) return super.commitFails(error);
     // A node can know a new version for a moment before a read of the record shows it.
     if (this.#refusals++ === 0) this.#sendWhenAdmitted(this.#claim);
     else this.router.retries.later(this.#refusals, () => this.settled || this.#sendWhenAdmitted(this.#claim));
   }
 
-  /** Writes that nobody awaits keep their order: nodes refuse them in that order, and one that commits makes the earlier ones void. */
+  /** Writes that nobody awaits keep their order: what a later one has committed meanwhile stays. */
   async #repeatAfterRead(): Promise<Written> {
-    const [key, encoded, { repeated }] = [this.#key, encodeKey(this.#key), this.#writer];
-    const write: RepeatedWrite = { number: this.#number, keepsExpiry: this.#operation === 'replace' };
-    const ofKey = repeated.get(encoded) ?? new Set();
-    repeated.set(encoded, ofKey.add(write));
+    const [key, write] = [this.#key, this.#write as BlindWrite];
+    this.#isRepeated = true;
     const timeoutMs = Math.max(1, Math.ceil(this.deadlineAtMs - this.router.nowMs()));
     const { signal, protocol } = this.#options ?? {};
     let written: Written | undefined;
@@ -109,10 +124,15 @@ class SpaceWrite extends WriteCall {
         this.#db,
         key,
         async (tx) => {
-          await tx.committedValue(key);
-          if (write.overtakenBy !== undefined) return;
-          tx.writeValue(key, this.#value as Uint8Array);
-          if (write.keepsExpiry) keepExpiry(tx, key);
+          const stored = await tx.committedValue(key);
+          const later = await committedAfter(write);
+          const replaced = later.find(({ operation }) => operation !== 'expire');
+          const keepsExpiry = this.#operation === 'replace' || later.some(({ operation }) => operation !== 'replace');
+          written = replaced?.written;
+          if (replaced === undefined) tx.writeValue(key, this.#value as Uint8Array);
+          else if (keepsExpiry || stored.value === null) return;
+          else tx.writeValue(key, expiringLike(key, stored.value, this.#value));
+          if (keepsExpiry) keepExpiry(tx, key);
           tx.attempt().afterOutcome((outcome) => {
             if (outcome.kind === 'committed')
               written = { version: outcome.version as number, transaction: tx.name as string };
@@ -120,10 +140,22 @@ class SpaceWrite extends WriteCall {
         },
         { timeoutMs, signal, protocol, maxAttempts: Number.MAX_SAFE_INTEGER },
       );
-      return (written ?? write.overtakenBy) as Written;
+      return (write.written = written as Written);
     } finally {
-      ofKey.delete(write);
-      if (ofKey.size === 0) repeated.delete(encoded);
+      this.#leave();
     }
   }
+}
+
+/** A read can show a write whose answer is still on its way, so this waits for the answers. */
+async function committedAfter({ later }: BlindWrite): Promise<BlindWrite[]> {
+  const committed: BlindWrite[] = [];
+  for (let next = later; next !== undefined; next = next.later) {
+    const write = next;
+    if (!write.isAnswered) await new Promise<void>((wake) => void (write.onAnswer ??= []).push(wake));
+    if (write.written === undefined) continue;
+    committed.push(write);
+    if (write.operation === undefined) break;
+  }
+  return committed;
 }

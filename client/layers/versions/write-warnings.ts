@@ -1,6 +1,6 @@
 /**
- * Warns of the writes that lose something: those that erase a stored field, and those that leave out a built index of a space
- * without a version in force. No write waits for these checks.
+ * Warns of the writes that lose something: those without a version that erase a stored field, and those that leave out a built
+ * index of a space without a version in force. No write waits for these checks.
  */
 import type { Router } from '../../connection/routing.ts';
 import { inspect } from '../../inspect.ts';
@@ -35,8 +35,8 @@ export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value:
   const needsSample =
     value !== null &&
     space.indexes.length === 0 &&
-    space.validator !== undefined &&
-    space.validator.range === undefined;
+    space.stripped !== undefined &&
+    space.validator?.range === undefined;
   if ((claim !== 0 && !needsSample) || space.beforeWrite !== undefined || space.isOfGateway === true) return;
   const nowMs = router.nowMs();
   if (nowMs < writer.checkedAtMs + intervalMs && !earlyChecks.has(count)) return;
@@ -51,10 +51,7 @@ export function warnOfErasedFields(router: Router, key: Key, value: Uint8Array):
   const fields = space.stripped?.erasedBy(key, value);
   if (fields === undefined) return;
   const advice =
-    space.versioning === undefined
-      ? 'Give each change of the schema a higher version. Then older programs keep new fields, and migrations can rename old ones.'
-      : 'If a field was renamed, convert it with a function in a new version. If another program has added it, raise the version there. ' +
-        'To erase it, name it in the option dropFields of db.migrate.';
+    'Give each change of the schema a higher version. Then older programs keep new fields, and migrations can rename old ones.';
   writerOf(router, space).warnOnce(
     `erased ${fields}`,
     `A write of ${inspect(key)} erases stored fields that the schema of space ${inspect(space.name)} does not declare: ` +

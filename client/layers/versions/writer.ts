@@ -10,20 +10,24 @@ import type { Written } from '../../transaction/single.ts';
 export interface Admission {
   /** The version in force, or 0. */
   readonly claim: number;
+  /** What its schema declares. Commits state that only if the schema in force declares other fields. */
+  readonly fields: string;
+  readonly hasOtherFields: boolean;
   /** The indexes to maintain. */
   readonly indexes: readonly Index[];
   /** The definition is newer than the version in force, whose indexes are complete. */
   readonly checksEntries: boolean;
 }
 
-/** A blind write that a node has refused, and that is being repeated as a transaction. */
-export interface RepeatedWrite {
-  /** Its position among the handle's writes. */
-  readonly number: number;
-  /** By its own option, or because a later `expire` of the key has committed meanwhile. */
-  keepsExpiry: boolean;
-  /** A later write of the key that has committed meanwhile. */
-  overtakenBy?: Written;
+/** A blind write, as an earlier one of its key needs to know it when that is repeated as a transaction. */
+export interface BlindWrite {
+  readonly operation: 'expire' | 'replace' | undefined;
+  /** The handle's next one of the key. */
+  later?: BlindWrite;
+  /** It has ended, or is being repeated itself. */
+  isAnswered: boolean;
+  onAnswer?: (() => void)[];
+  written?: Written;
 }
 
 export interface AdmissionState {
@@ -37,6 +41,8 @@ const spacesMax = 10_000;
 export class SpaceWriter {
   /** A node has refused this version a write over a newer row. Up to it, transactions read the rows that they replace. */
   outdatedVersion = 0;
+  /** The same for a row with an undeclared field. That ends by itself, because a migration may have dropped the field. */
+  readsRowsUntilMs = -Infinity;
   writes = 0;
   /** When the handle last asked whether a migration has ended. */
   askedAtMs = -Infinity;
@@ -45,7 +51,8 @@ export class SpaceWriter {
   isCheckingIndexes = false;
   mayReadRows = true;
   mayReadIndexes = true;
-  readonly repeated = new Map<EncodedKey, Set<RepeatedWrite>>();
+  /** For the keys with unfinished blind writes: their number, and the last that has begun. */
+  readonly blindWrites = new Map<EncodedKey, { count: number; last: BlindWrite }>();
   /** For build-notices.ts. */
   announcedVersion = 0;
   /** For turns.ts. */

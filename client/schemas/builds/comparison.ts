@@ -38,17 +38,21 @@ const rememberedMax = 100_000;
 export const statementAdvice =
   'If the builds have the same index functions, state that once: call db.migrate(space, { sameIndexes: true }) in this build, ' +
   'as a user with rights on the whole space. In a higher version, name the indexes in keepsIndexes.';
+const adoptionAdvice = 'Run db.migrate(space) as a user with rights on the whole space.';
 
 class Comparison {
   readonly #router: Router;
   readonly #defined: DefinedIndex;
   readonly #rows: Scanned[];
   readonly #entries: Scanned[];
+  /** No state has listed the build then, and an entry too many hides no row. */
+  readonly #isAdoption: boolean;
   #agreed: Moment | undefined;
   #difference: Difference;
   #running: Promise<Difference> | undefined;
 
-  constructor(router: Router, { space, index, family }: DefinedIndex) {
+  constructor(router: Router, { space, index, family }: DefinedIndex, isAdoption: boolean) {
+    this.#isAdoption = isAdoption;
     this.#router = router;
     this.#defined = { space, index, family };
     this.#rows = rowsOfSpace(space, family);
@@ -94,6 +98,7 @@ class Comparison {
 
   /** The build has also agreed whenever the state listed it. That key lies outside a tenant's replica group. */
   async #lastAgreement({ at, line }: Moment): Promise<Moment | undefined> {
+    if (this.#isAdoption) return this.#agreed;
     const { index, family } = this.#defined;
     for (let i = 0; family === undefined && i < earlierStatesMax && at > (this.#agreed?.at ?? 0); i++) {
       const { version, value } = await readAt(this.#router, encodeKey(index.stateKey), { at, line }, {});
@@ -115,7 +120,7 @@ class Comparison {
       ? undefined
       : new HistoryHold(router, await requestHold(router, asking(router, {}), moment));
     try {
-      for (const keys of [this.#rows, this.#entries])
+      for (const keys of this.#isAdoption ? [this.#rows] : [this.#rows, this.#entries])
         for await (const { rows } of scan(router, keys, {}, { moment })) {
           const found = await (keys === this.#rows ? this.#missed(rows, moment) : this.#surplus(rows, moment));
           if (found !== undefined) return found;
@@ -133,7 +138,8 @@ class Comparison {
         const rows =
           keys === this.#rows ? changed : this.#pointers(await this.#read(changed, agreed)).map(({ row }) => row);
         let found = await this.#missed(await this.#read(rows, moment), moment);
-        if (keys === this.#entries) found ??= await this.#surplus(await this.#read(changed, moment), moment);
+        if (keys === this.#entries && !this.#isAdoption)
+          found ??= await this.#surplus(await this.#read(changed, moment), moment);
         if (found !== undefined) return found;
       }
     return undefined;
@@ -178,7 +184,13 @@ class Comparison {
 const comparisons = new WeakMap<Router, Map<string, Comparison>>();
 
 /** Resolves to the timestamp of the comparison. @throws (rejects with) DtpError `index-not-built`, with `key` if a row differs. */
-export async function compareRows(router: Router, defined: DefinedIndex, moment: Moment): Promise<Moment> {
+export async function compareRows(
+  router: Router,
+  defined: DefinedIndex,
+  moment: Moment,
+  cause: 'build' | 'adoption' = 'build',
+): Promise<Moment> {
+  const isAdoption = cause === 'adoption';
   const { space, index, family } = defined;
   const known = comparisons.get(router) ?? new Map<string, Comparison>();
   // A program may call `space()` again for each request.
@@ -187,21 +199,26 @@ export async function compareRows(router: Router, defined: DefinedIndex, moment:
     space.versioning?.version,
     index.name,
     index.build,
+    cause,
     family && encodeKey([family]),
   ]);
-  const comparison = known.get(name) ?? new Comparison(router, defined);
+  const comparison = known.get(name) ?? new Comparison(router, defined, isAdoption);
   if (known.size === rememberedMax) known.clear();
   comparisons.set(router, known.set(name, comparison));
   const refusal = (problem: string, advice: string, more = {}): DtpError => {
-    const message = `Another build of its function has written the ${index.label}, and ${problem}. ${advice}`;
+    const writer = isAdoption ? 'A program without a version' : 'Another build of its function';
+    const message = `${writer} has written the ${index.label}, and ${problem}. ${advice}`;
     return new DtpError('index-not-built', message, { space: space.name, index: index.name, advice, ...more });
   };
   const [compared, difference] = await comparison.at(moment).catch((error: unknown) => {
     const isDenied = error instanceof DtpError && error.code === 'not-allowed';
-    throw isDenied ? refusal('this user may not read all rows to compare them', statementAdvice) : error;
+    throw isDenied
+      ? refusal('this user may not read all rows to compare them', isAdoption ? adoptionAdvice : statementAdvice)
+      : error;
   });
   if (difference === undefined) return compared;
   const key = decodeParts(difference.row);
+  if (isAdoption) throw refusal(`a lookup would miss the row ${inspect(key)}`, adoptionAdvice, { key });
   const advice =
     'Raise the version, and run db.migrate(space). Or stop the programs with the other function, and run db.reindex(space).';
   throw refusal(`gave the row ${inspect(key)} other values`, advice, { key });

@@ -1,5 +1,8 @@
 /** Tries a migration on all rows without writing. It is the dry run, and the first step of a real run. */
+import { namesField, type Shape } from '../../formats/declared-fields.ts';
+import { recordedShape } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
+import { acceptedAs, fieldNameOf } from '../../keys/field-paths.ts';
 import { mayServe } from '../../keys/index-states.ts';
 import type { Index, IndexEntry } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
@@ -11,10 +14,11 @@ import { rowsOfSpace, scan, type Scanned, type ScannedPage, type StoredRow } fro
 import { inParallel } from '../../ranges/steps.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
+import { readRecord } from '../records.ts';
 import { hashOf, RepeatedHashes } from './duplicates.ts';
 import { IndexComparison } from './index-comparison.ts';
 import type { DroppedField, DuplicateValue, FailingRow, MigrationCheck } from './types.ts';
-import { acceptedAs, entriesIfKnown, fieldNameOf, planOf, type MigrationPlan } from './row-plans.ts';
+import { entriesIfKnown, planOf, type MigrationPlan } from './row-plans.ts';
 import { readStates, removedIndexes } from './states.ts';
 
 export interface CheckOptions {
@@ -42,6 +46,7 @@ export class RowCheck {
   readonly #hashes = new RepeatedHashes(itemsMax);
   /** For the indexes whose state serves this definition. */
   readonly #comparisons = new Map<Index, IndexComparison>();
+  #recorded: Shape = [];
 
   constructor(db: Handle, space: SpaceDefinition, options: CheckOptions) {
     this.#db = db;
@@ -52,6 +57,7 @@ export class RowCheck {
   async run(): Promise<MigrationCheck> {
     const [db, space, { calls }] = [this.#db, this.#space, this.#options];
     const own = space.indexes.filter((index) => !index.isOfTable);
+    this.#recorded = recordedShape(await readRecord(routerOf(db), space.name, calls));
     const states = await readStates(db, space.name, calls);
     for (const index of own.filter((each) => mayServe(states.get(each.name), { space, index: each })))
       this.#comparisons.set(index, new IndexComparison(db, space, index, calls));
@@ -104,7 +110,11 @@ export class RowCheck {
 
   #tryPlan(row: StoredRow): MigrationPlan | DtpError {
     try {
-      return planOf(this.#space, row);
+      return planOf(
+        this.#space,
+        row,
+        (path) => namesField(this.#recorded, path) || acceptedAs(path, this.#options.dropFields) !== undefined,
+      );
     } catch (error) {
       if (error instanceof DtpError) return error;
       throw error;

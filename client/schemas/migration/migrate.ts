@@ -30,13 +30,13 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
   const defined = typeof given?.all === 'function' ? spaceOf(given.all()) : undefined;
   if (defined === undefined) throw invalid('space', 'a space', given);
   checkOptions(options, optionNames, 'the options of migrate');
-  const { dryRun, dropFields = [], sameIndexes, onProgress, ...calls } = options;
+  const { dryRun, dropFields: named = [], sameIndexes, onProgress, ...calls } = options;
   const isDryRun = flagOf('dryRun', dryRun);
   const purpose = flagOf('sameIndexes', sameIndexes) ? 'state' : 'confirm';
   if (onProgress !== undefined && typeof onProgress !== 'function')
     throw invalid('onProgress', 'a function', onProgress);
-  if (!Array.isArray(dropFields) || !dropFields.every((field) => typeof field === 'string'))
-    throw invalid('dropFields', 'an array of the names of fields', dropFields);
+  if (!Array.isArray(named) || !named.every((field) => typeof field === 'string'))
+    throw invalid('dropFields', 'an array of the names of fields', named);
   if (defined.versioning === undefined) {
     const message = `Space ${inspect(defined.name)} has no version. Give it { version: 1 }, or build its indexes with db.reindex.`;
     throw new DtpError('invalid-argument', message, { argument: 'space', space: defined.name });
@@ -48,6 +48,7 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
     await takeTurn(db, defined, record.version, purpose, calls);
     return { version: record.version, rows: 0, rewritten: 0, built: [], dropped: [] };
   }
+  const dropFields = [...named, ...defined.versioning.droppedSince(record.version)];
   const target = await targetOf(db, defined, calls);
   if (isDryRun) {
     const afterPage = (rows: number): void => onProgress?.({ phase: 'checking', rows, rewritten: 0 });
@@ -59,7 +60,6 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
   return reportingProgress(
     async () => {
       const migrated = await migration.run();
-      defined.stripped?.forgetRows();
       // Another build may have done some of the work.
       await takeTurn(db, defined, migrated.version, purpose, calls);
       return migrated;

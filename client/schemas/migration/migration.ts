@@ -8,8 +8,10 @@
  */
 import { pause } from '../../connection/retry.ts';
 import type { Router } from '../../connection/routing.ts';
-import type { SpaceRecord } from '../../formats/space-record.ts';
+import { withFields, type SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
+import { acceptedAs, fieldNameOf } from '../../keys/field-paths.ts';
+import { fieldsTextOf } from '../../keys/fields/undeclared.ts';
 import { builtState, mayServe } from '../../keys/index-states.ts';
 import { stateKeyOf, type Index, type TenantFamily } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
@@ -48,7 +50,7 @@ import { droppedFieldError, refusalOf, RowCheck } from './check-rows.ts';
 import { progressKeyOf, type Progress } from '../../layers/versions/migration-progress.ts';
 import type { Migrated, MigrateProgress } from './types.ts';
 import { changeRecord, readRecord } from '../records.ts';
-import { acceptedAs, fieldNameOf, planOf } from './row-plans.ts';
+import { planOf } from './row-plans.ts';
 import {
   allEntriesOf,
   closeIndexes,
@@ -261,6 +263,13 @@ export class Migration {
   }
 
   async #rewrite(progress: Progress): Promise<void> {
+    // This schema decides which fields stay in the rows, and another may have put the version into force.
+    await changeRecord(
+      this.#router,
+      this.#space.name,
+      (now) => (now.version === this.#version ? withFields(now, fieldsTextOf(this.#space)) : undefined),
+      this.#options.calls,
+    );
     const job = this.#job('rewriting');
     await this.#pass(progress, rowsOfSpace(this.#space), (page) => repairRows(job, page));
     await this.#advance({ ...progress, phase: 'cleaning', after: null, rows: this.counts.rows });
@@ -381,7 +390,7 @@ export class Migration {
 
   /** An older program may have written the row since the check. */
   #plan(row: StoredRow): RowPlan {
-    const plan = planOf(this.#space, row);
+    const plan = planOf(this.#space, row, (path) => acceptedAs(path, this.#dropFields) !== undefined);
     const lost = plan.stripped.find((path) => acceptedAs(path, this.#dropFields) === undefined);
     if (lost === undefined) return plan;
     throw droppedFieldError(this.#space.name, fieldNameOf(lost), decodeParts(row.key));

@@ -1,10 +1,13 @@
 /** What a migration makes of one stored row. */
+import { undeclaredFields } from '../../formats/declared-fields.ts';
 import { inspect } from '../../inspect.ts';
+import { expiringLike } from '../../keys/expiring.ts';
 import type { FieldPath } from '../../keys/field-paths.ts';
+import { without } from '../../keys/fields/undeclared.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import { inSpace, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
-import { reencoded, strippedFieldsOf } from '../../keys/stored.ts';
+import { decodeOf, encodeFor, strippedFieldsOf } from '../../keys/stored.ts';
 import { storedEntriesOf, type Entries } from '../../layers/indexes/entries.ts';
 import { entriesPlan, type RowPlan } from '../../layers/indexes/passes.ts';
 import type { StoredRow } from '../../ranges/scan.ts';
@@ -18,12 +21,21 @@ export interface MigrationPlan extends RowPlan {
   readonly stripped: readonly FieldPath[];
 }
 
-/** A row of a later version stays as it is, and only gets its entries. @throws DtpError that names the row. */
-export function planOf(space: SpaceDefinition, row: StoredRow): MigrationPlan {
+/**
+ * A row of a later version stays as it is, and only gets its entries. A loose schema strips nothing, so `isRemoved` says which of its
+ * undeclared fields count as stripped. @throws DtpError that names the row.
+ */
+export function planOf(space: SpaceDefinition, row: StoredRow, isRemoved: (path: FieldPath) => boolean): MigrationPlan {
   const isNewer = schemaVersionOf(row.value).version > schemaVersionFor(space).version;
   if (isNewer && space.indexes.length === 0) return { row, entries: new Map(), stripped: [] };
   const key = inSpace(space, decodeParts(row.key));
-  const value = isNewer ? row.value : reencoded(key, row.value);
+  const read = isNewer ? undefined : decodeOf(key, row.value);
+  const removed = undeclaredFields(space.validator?.declared.shape ?? [], read).filter(
+    ({ kind, path }) => kind === 'loose' && isRemoved(path),
+  );
+  const value = isNewer
+    ? row.value
+    : expiringLike(key, encodeFor(key, removed.length === 0 ? read : without(read, removed)), row.value);
   const { entries, oversized } = entriesPlan(space, { key: row.key, version: row.version, value });
   const keys = 1 + entries.size;
   if (keys > limits.transactionKeysMax) {
@@ -31,7 +43,13 @@ export function planOf(space: SpaceDefinition, row: StoredRow): MigrationPlan {
     throw new DtpError('transaction-too-large', message, { key, actual: keys, allowed: limits.transactionKeysMax });
   }
   if (Buffer.compare(value, row.value) === 0) return { row, entries, oversized, stripped: [] };
-  return { row, rewritten: value, entries, oversized, stripped: strippedFieldsOf(key, row.value) };
+  return {
+    row,
+    rewritten: value,
+    entries,
+    oversized,
+    stripped: [...strippedFieldsOf(key, row.value), ...removed.map(({ path }) => path)],
+  };
 }
 
 /** Undefined for a row that the definition cannot read or index. */
@@ -42,18 +60,4 @@ export function entriesIfKnown(space: SpaceDefinition, key: EncodedKey, value: V
     if (error instanceof DtpError) return undefined;
     throw error;
   }
-}
-
-/** Positions in arrays are left open, so that one name stands for the field in all elements. */
-export const fieldNameOf = (path: FieldPath): string =>
-  path.map((step) => (typeof step === 'string' ? step : '*')).join('.');
-
-/** The item of `dropFields` that names the field. `*` stands for any one step. */
-export function acceptedAs(path: FieldPath, dropFields: readonly string[]): string | undefined {
-  const name = fieldNameOf(path);
-  const steps = name.split('.');
-  return dropFields.find((given) => {
-    const pattern = given.split('.');
-    return pattern.length === steps.length && pattern.every((step, i) => step === '*' || step === steps[i]);
-  });
 }

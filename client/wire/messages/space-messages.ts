@@ -9,7 +9,8 @@ export const levelOfSchemaVersions = 6;
 export const restoredSpacesPerMessage = 20;
 
 /** Why a node has refused a write, in the extension `reason` of `failed`. */
-export type SpaceRefusal = 'claim' | 'table' | 'newer-row' | 'older-row' | 'lookup' | 'tenant' | 'erased';
+export type SpaceRefusal =
+  'claim' | 'table' | 'newer-row' | 'older-row' | 'undeclared-field' | 'lookup' | 'tenant' | 'erased';
 
 export const spaceMessages = {
   /* Between client and node */

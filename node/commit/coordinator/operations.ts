@@ -17,12 +17,14 @@ import {
 import { areCompatible, schemaVersionOf, withSchemaVersion } from '../../../client/wire/values/schema-version.ts';
 import { encodeValue, decodeValue } from '../../../client/wire/values/values.ts';
 import { distinct, encodeParsed, pairsOf, type ParsedBody } from '../body.ts';
+import { erasesField, type Guard } from '../field-guards.ts';
 
 type Numeric = number | bigint;
 
 /** A bound that would be crossed, or a value that is no number: what the client is told, with the version it was judged by. */
 export interface Clash {
-  readonly reason: typeof AbortReason.boundMin | typeof AbortReason.boundMax | typeof AbortReason.operand | 'newer-row' | 'older-row';
+  readonly reason: typeof AbortReason.boundMin | typeof AbortReason.boundMax | typeof AbortReason.operand
+    | 'newer-row' | 'older-row' | 'undeclared-field';
   readonly key: Key;
   readonly value: Value;
   /** Of what it was judged by, a deletion too. */
@@ -131,16 +133,16 @@ function overNewerRow(written: Value, stored: Value): Uint8Array | undefined {
   return value.length <= limits.valueBytesMax ? value : undefined;
 }
 
-/** Adds the reads by which replicas validate that no guarded value replaces a row of a higher schema version. */
-export function withGuards(applied: Applied, guarded: ReadonlyMap<Key, Value>, entryOf: (key: Key) =>
+/** Adds the reads by which replicas validate that no guarded value replaces a row of a higher schema version, or erases a field. */
+export function withGuards(applied: Applied, guarded: ReadonlyMap<Key, Guard>, entryOf: (key: Key) =>
   { version: Version; value: Value }): Applied {
-  for (const [key, written] of applied.clash === null ? guarded : []) {
+  for (const [key, { written, shapes }] of applied.clash === null ? guarded : []) {
     const { version, value } = entryOf(key);
     if (schemaVersionOf(value).version > schemaVersionOf(written).version) {
       const replacement = overNewerRow(written, value);
       if (replacement === undefined) return { ...applied, clash: { reason: 'newer-row', key, value, version } };
-      applied.writes.set(key, replacement);
-    }
+      if (!applied.writes.has(key)) applied.writes.set(key, replacement);
+    } else if (erasesField(shapes, value, written)) return { ...applied, clash: { reason: 'undeclared-field', key, value, version } };
     applied.reads.set(key, value === null ? 0 : version);
   }
   return applied;

@@ -79,7 +79,8 @@ export class ServerSideOperations {
     const { reads, batches, answers, steps } = this.#options;
     const { protocolNumber } = commit;
     const operations = commit.operations ?? [];
-    const keys = guarded.size === 0 ? operationKeys(operations) : [...operationKeys(operations), ...guarded.keys()];
+    const keys =
+      guarded.size === 0 ? operationKeys(operations) : [...new Set([...operationKeys(operations), ...guarded.keys()])];
     const applyTo = (entryOf: (key: Key) => ReadEntry): Applied =>
       withGuards(applyOperations(operations, entryOf), guarded, entryOf);
     const own = localEntries(keys, this.#options);

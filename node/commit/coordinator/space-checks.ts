@@ -1,7 +1,10 @@
 /** Checks a client's commit against the rules of versioned spaces (../space-rules.ts), when it is the commit's turn. */
+import type { Shape } from '../../../client/formats/declared-fields.ts';
 import {
   compareClaim,
   isIndexKey,
+  listsFields,
+  noSpaceRecord,
   spaceIdOfKey,
   spaceNameOfId,
   tableKeyOf,
@@ -22,6 +25,7 @@ import {
 import { familyOf } from '../../../client/wire/placement/families.ts';
 import { isFeatureKey } from '../../../client/wire/placement/feature-range.ts';
 import { schemaVersionOf } from '../../../client/wire/values/schema-version.ts';
+import { mayHaveOtherFields, Shapes, type Guard } from '../field-guards.ts';
 import type { SpaceRule, SpaceRules } from '../space-rules.ts';
 import type { CommitAnswers } from './commit-answers.ts';
 import type { PendingCommit } from './pending-commit.ts';
@@ -29,8 +33,8 @@ import { isGlobalEntry, nameClashOf } from './tenant-checks.ts';
 
 /** What the checks need from node/schemas/service.ts. */
 export interface SpaceRecords {
-  /** Begins to record that the space has rows of this version. Returns why a write of such a row fails meanwhile. */
-  admitRows(id: SpaceId, version: number): readonly [ErrorCode, string];
+  /** Begins to record that the space has rows of this version and schema. Returns why a write of such a row fails meanwhile. */
+  admitRows(id: SpaceId, version: number, fields?: string): readonly [ErrorCode, string];
   /** Whether the commit belongs to the restore that has closed the cluster. */
   isOfRestore(commit: Pick<PendingCommit, 'body'>): boolean;
 }
@@ -41,14 +45,16 @@ export interface SpaceChecksOptions {
   readonly answers: CommitAnswers;
 }
 
-/** Keys whose current rows may be newer than the values that replace them, with those values. */
-export type Guarded = ReadonlyMap<Key, Value>;
+/** Keys whose current rows may be newer than the values that replace them, or have other fields. */
+export type Guarded = ReadonlyMap<Key, Guard>;
 
 const unguarded: Guarded = new Map();
+const noShapes: readonly Shape[] = [];
 const remedy = 'Use the current definition of the space; dtp commands take it with --definitions.';
 
 export class SpaceChecks {
   readonly #options: SpaceChecksOptions;
+  readonly #shapes = new Shapes();
 
   constructor(options: SpaceChecksOptions) {
     this.#options = options;
@@ -62,7 +68,9 @@ export class SpaceChecks {
     if (client.level === undefined) return unguarded;
     commit.checkedAt = spaceRules.generation;
     if (!this.#admitsLookups(commit)) return null;
-    let guarded: Map<Key, Value> | undefined;
+    let guarded: Map<Key, Guard> | undefined;
+    let compared: ReadonlySet<Key> | undefined;
+    let last: { readonly rule: SpaceRule | undefined; readonly shapes: readonly Shape[] | null } | undefined;
     let checkedTable: SpaceRule | undefined;
     const operationCount = (operations?.length ?? 0) / operationStride;
     for (let i = 0; i < body.writeKeys.length + operationCount; i++) {
@@ -71,7 +79,7 @@ export class SpaceChecks {
       const value = (at < 0 ? body.writeValues[i] : operations?.[at + 2]) as Value;
       const { version } = schemaVersionOf(value);
       const isGlobal = at >= 0 && isGlobalOperation(operations?.[at]);
-      if (version === 1 && spaceRules.size === 0 && !isGlobal) continue;
+      if (version === 1 && spaceRules.size === 0 && !isGlobal && commit.names['fields'] === undefined) continue;
       if (spaceRecords().isOfRestore(commit)) return unguarded;
       const rule = spaceRules.ruleOf(key);
       const isExpiry = at >= 0 && operationKinds[operations?.[at] as number] === 'expire';
@@ -93,18 +101,55 @@ export class SpaceChecks {
         if (!this.#admitsItem(commit, key, rule)) return null;
         checkedTable = rule;
       }
+      if (rowVersion === undefined || commit.names['restore'] === true) continue;
+      if (at >= 0 && operationKinds[operations?.[at] as number] !== 'replace') continue;
+      if (rule === undefined || last?.rule !== rule)
+        last = { rule, shapes: this.#shapesOf(commit, key, rule, rowVersion) };
+      let { shapes } = last;
+      if (shapes === null) return null;
+      // The client has kept the fields of the rows that it has read.
+      if (shapes.length > 0 && commit.names['blind'] !== true && (compared ??= new Set(body.readKeys)).has(key))
+        shapes = noShapes;
       // Operations compare the versions themselves.
-      const isOlder = at < 0 && rowVersion !== undefined && rowVersion < (rule?.record.newestRow ?? 1);
-      if (isOlder && commit.names['restore'] !== true) (guarded ??= new Map()).set(key, value);
+      const isOlder = at < 0 && rowVersion < (rule?.record.newestRow ?? 1);
+      if (isOlder || shapes.length > 0) (guarded ??= new Map()).set(key, { written: value, shapes });
     }
     return guarded ?? unguarded;
   }
 
+  /** The writer's schemas, if a row can have fields that they lack. Returns null if it has refused the commit. */
+  #shapesOf(commit: PendingCommit, key: Key, rule: SpaceRule | undefined, rowVersion: number): readonly Shape[] | null {
+    const { answers, spaceRecords } = this.#options;
+    const [record, stated] = [rule?.record ?? noSpaceRecord, commit.names['fields']];
+    const id = Array.isArray(stated) || mayHaveOtherFields(record) ? (rule?.id ?? spaceIdOfKey(key)) : undefined;
+    if (id === undefined) return noShapes;
+    const name = rule?.name ?? spaceNameOfId(id);
+    const texts = Array.isArray(stated)
+      ? (stated as string[]).filter((_, i) => i % 2 === 1 && stated[i - 1] === name)
+      : [];
+    if (texts.length === 0 && record.fields !== undefined) texts.push(record.fields);
+    const shapes = [...new Set(texts)].map((text) => this.#shapes.of(text));
+    const unlisted = texts.find((text) => !listsFields(record, text));
+    if (shapes.includes(undefined))
+      answers.failed(commit, 'invalid-argument', 'the declared fields of a schema are malformed');
+    else if (unlisted !== undefined) answers.failed(commit, ...spaceRecords().admitRows(id, rowVersion, unlisted));
+    else return (shapes as Shape[]).filter((shape) => shape.length > 0);
+    return null;
+  }
+
   /** `stored` is the current value of the key. */
-  refuseRow(commit: PendingCommit, reason: 'newer-row' | 'older-row', key: Key, stored: Value): void {
+  refuseRow(
+    commit: PendingCommit,
+    reason: 'newer-row' | 'older-row' | 'undeclared-field',
+    key: Key,
+    stored: Value,
+  ): void {
     const name = this.#options.spaceRules.ruleOf(key)?.name ?? spaceNameOfId(spaceIdOfKey(key) ?? '');
     const which = reason === 'newer-row' ? 'newer than this write' : 'too old for this operation';
-    const problem = `A row of space "${name}" has schema version ${schemaVersionOf(stored).version}, which is ${which}.`;
+    const problem =
+      reason === 'undeclared-field'
+        ? `A row of space "${name}" has a field that the schema of this write may lack.`
+        : `A row of space "${name}" has schema version ${schemaVersionOf(stored).version}, which is ${which}.`;
     this.#refuse(commit, `${problem} ${remedy}`, { space: name, reason, key });
   }
 

@@ -10,6 +10,7 @@ import { Random } from '../../../node/testing/world/random.ts';
 import { inCluster } from '../../unit/backup/scene.ts';
 import { MemoryDisk } from '../memory-folder.ts';
 import { Model } from './model.ts';
+import { bypassIndex, forgetVersion } from './mistakes.ts';
 import { drawPrograms, withHelper, type Program } from './programs.ts';
 import { calls, Finding, requireEqual, Worker, type Process } from './worker.ts';
 
@@ -60,6 +61,10 @@ class Life {
       }
     }
     await this.#work(this.#migrate(true));
+    await Promise.all([
+      forgetVersion(scene.cluster, random.fork('fields'), model),
+      bypassIndex(scene.cluster, random.fork('bypass'), model),
+    ]);
     await scene.cluster.calm();
     await this.#audit();
     await this.#deployOtherBuilds();

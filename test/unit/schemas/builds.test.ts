@@ -345,16 +345,15 @@ it('refuses to migrate a large space in another build than the application’s, 
     { nodes: 1 },
   ));
 
-it('compares all rows while version 1 is adopted, unless it names the index', () =>
+it('compares all rows while version 1 is adopted, also if it names the index', () =>
   run(
     async ({ db }) => {
       const user = (options) => space('user', { by: { mail: (u) => u.mail }, ...options });
       await db.set(user()(-1), { mail: 'ann' });
       await db.setMany(Array.from({ length: 22_001 }, (_, i) => [['user', i], i < 22_000 ? {} : { mail: 'bob' }]));
       await expect(db.count(user({ version: 1 }).by.mail.equals('bob'))).rejects.toMatchObject(notBuilt);
-      expect(
-        await db.count(user({ version: 1, migrations: { 1: { keepsIndexes: ['mail'] } } }).by.mail.equals('ann')),
-      ).toBe(1);
+      const naming = user({ version: 1, migrations: { 1: { keepsIndexes: ['mail'] } } });
+      await expect(db.count(naming.by.mail.equals('bob'))).rejects.toMatchObject(notBuilt);
     },
     { nodes: 1 },
   ));

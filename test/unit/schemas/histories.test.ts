@@ -81,13 +81,13 @@ describe.each([1, 2])('a field of version 1 that a schema of version %i lacks', 
     ['a transaction', (db, key) => db.transaction(async (tx) => tx.set(key, await tx.get(key)))],
     ['a blind write', (db, key) => db.set(key, { subject: 'b' })],
     ['setMany', (db, key) => db.setMany([[key, { subject: 'b' }]])],
-  ])('causes a warning when %s erases it', (_, write) =>
+  ])('causes a warning when %s keeps it', (_, write) =>
     onOneNode(async ({ db, sleep }) => {
       const warnings = warningsOf(db);
       await db.set(space('ticket', { version: 1 })(1), { subject: 'a', assignee: 'bob' });
       await write(db, lacking()(1));
       await sleep(100);
-      expect(warnings).toEqual([expect.stringMatching(/erases stored fields .*: assignee\./)]);
+      expect(warnings).toEqual([expect.stringMatching(/keeps stored fields .*: assignee\./)]);
     }),
   );
 });

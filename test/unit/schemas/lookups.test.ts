@@ -170,12 +170,45 @@ it.each([undefined, 1])('does not trust a partial comparison with an index of ve
     async ({ db, cluster }) => {
       await fill(db, withLimit(version, 18));
       const [handle, unstated] = [await cluster.connect({ user: 'app' }), withLimit(2, 18)];
-      await expect(handle.count(unstated.by.city.equals('Oslo'))).rejects.toThrow('keepsIndexes');
+      await expect(handle.count(unstated.by.city.equals('Oslo'))).rejects.toThrow(
+        version ? 'keepsIndexes' : 'db.migrate',
+      );
       const written = await handle.set(unstated(1), { age: 1 }).catch(String);
       expect(String(written).includes('keepsIndexes')).toBe(version === undefined);
       const stated = withLimit(2, 18, { migrations: { 2: { keepsIndexes: ['city'] } } });
-      expect(await handle.count(stated.by.city.equals('Oslo'))).toBe(3);
+      expect(await handle.count(stated.by.city.equals('Oslo')).catch(({ code }) => code)).toBe(
+        version ? 3 : 'index-not-built',
+      );
     },
     { roles: { app: { read: rights, write: rights } }, users: { app: ['app'] } },
   );
 });
+
+it.each([1, 2])('misses no write that bypasses an index while version %i is adopted', (version) =>
+  run(async ({ db, cluster }) => {
+    const [other, user] = [await cluster.connect(), withLimit(version, 18)];
+    const inRome = user.by.city.equals('Rome');
+    const lookups = [
+      () => db.count(inRome),
+      () => db.page(inRome, { limit: 5 }).then(({ rows }) => rows.length),
+      () => db.transaction((tx) => tx.count(inRome)),
+      () => db.transaction((tx) => tx.count(inRome), { snapshot: true }),
+    ];
+    await fill(other, withLimit(undefined, 18));
+    for (const lookUp of lookups) {
+      expect(await lookUp()).toBe(0);
+      await other.set([['user', 'acme'], 1], { city: 'Rome' });
+      await expect(lookUp()).rejects.toMatchObject({ ...notBuilt, details: { key: [['user', 'acme'], 1] } });
+      await other.delete([['user', 'acme'], 1]);
+    }
+    const beside = (key, row) =>
+      db.transaction(async (tx) => (await tx.count(inRome), await other.set(key, row), tx.set(['seen'], 1)), {
+        maxAttempts: 1,
+      });
+    await beside(withLimit(undefined, 18)(2), { city: 'Bonn' });
+    await beside(['user', 17], {});
+    await expect(beside(['user', 19], { city: 'Rome' })).rejects.toMatchObject(notBuilt);
+    await db.migrate(user);
+    for (const lookUp of lookups) expect(await lookUp()).toBe(1);
+  }),
+);

@@ -99,7 +99,7 @@ it.each([
     expect(await migrating).toMatchObject({ code, details: { partial: true } });
     await expect(db.count(strict.by.price.range())).rejects.toMatchObject({ code: 'index-not-built' });
     await db.set(strict(7), { price: 700, shelf: 0 });
-    await db.migrate(strict);
+    await db.migrate(strict, { dropFields: ['note'] });
     expect(await prices(db)).toEqual([0, 100, 200, 700]);
     await expectExact(db, strict);
   }),

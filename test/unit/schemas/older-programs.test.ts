@@ -222,12 +222,3 @@ describe('a space without a version', () => {
       await take();
     }));
 });
-
-it('a newer version warns if it erases a field that no function has converted', () =>
-  run(async ({ db }) => {
-    const warnings = warningsOf(db);
-    const v2 = space('ticket', z.object({ owner: z.string().optional() }), { version: 2 });
-    await db.set(space('ticket', { version: 1 })(1), { assignee: 'bob' });
-    await db.set(v2(1), await db.get(v2(1)));
-    expect(warnings).toEqual([expect.stringMatching(/erases stored fields .*: assignee\. If a field was renamed/)]);
-  }));

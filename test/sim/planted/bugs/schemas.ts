@@ -72,7 +72,12 @@ export const schemaBugs: readonly PlantedBug[] = [
   inModel(
     'unknown-fields-dropped',
     'An older program keeps a row’s version, but not the fields that it does not know.',
-    { module: 'client/keys/unknown-fields.ts', find: 'withExpiryOf($value, encodeValue($merged))', replace: '$value' },
+    {
+      module: 'client/keys/unknown-fields.ts',
+      find: 'withExpiryOf($value, encodeValue($merged))',
+      in: 'withUnknownFields',
+      replace: '$value',
+    },
   ),
   inModel(
     'converted-row-readable',
@@ -135,6 +140,16 @@ export const schemaBugs: readonly PlantedBug[] = [
     module: 'client/formats/space-record.ts',
     find: '$claim < turnUnit',
     replace: 'true',
+  }),
+  inModel('other-schema-not-recorded', 'The schema in force writes blindly, although another has stored more fields.', {
+    module: checks,
+    find: '!listsFields($record, $text)',
+    replace: 'false',
+  }),
+  inModel('adopted-index-trusted', 'Before a version is in force, only the first lookup compares the rows.', {
+    module: 'client/keys/index-states.ts',
+    find: "typeof $state === 'boolean'",
+    replace: 'false',
   }),
   inModel('records-not-restored', 'A restore brings back the rows, but not the version in force.', {
     module: 'client/backup/restore/cluster.ts',

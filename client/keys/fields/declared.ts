@@ -1,0 +1,80 @@
+/** Reads which fields a schema declares. Standard Schema does not say, so this knows the structures of zod, valibot and arktype. */
+import { shapeBytesMax, type Shape, type Variant } from '../../formats/declared-fields.ts';
+import { fieldsOf, partsOf } from '../identity/conversions.ts';
+
+export interface DeclaredFields {
+  readonly shape: Shape;
+  readonly text: string;
+  /** Whether two schemas with this text declare the same fields. */
+  readonly isComplete: boolean;
+}
+
+type Parts = Record<string, unknown>;
+
+const vendors = ['zod', 'valibot', 'arktype'];
+const wrappers = 'innerType in out schema options left right wrapped pipe branches structure morphs sequence'.split(
+  ' ',
+);
+const collections = 'element item items rest valueType value catchall variadic prefix optionals postfix index'.split(
+  ' ',
+);
+const unreadable: Shape = [{ unknown: 0 }];
+/** These end a recursive schema that makes a new one for each level. */
+const depthMax = 60;
+const partsMax = 20_000;
+
+/** A program may call `space()` again for each request. */
+const known = new WeakMap<object, DeclaredFields>();
+
+export function declaredFieldsOf(schema: { readonly '~standard': { readonly vendor: string } }): DeclaredFields {
+  let declared = known.get(schema);
+  if (declared !== undefined) return declared;
+  let shape = vendors.includes(schema['~standard'].vendor) ? shapeOf(schema, [], { parts: 0 }) : unreadable;
+  if (Buffer.byteLength(JSON.stringify(shape)) > shapeBytesMax) shape = unreadable;
+  const text = JSON.stringify(shape);
+  known.set(schema, (declared = { shape, text, isComplete: !text.includes(JSON.stringify(unreadable[0])) }));
+  return declared;
+}
+
+const isPart = (value: unknown): value is Parts => Object(value) === value;
+const typeOf = (parts: Parts): string =>
+  String(parts['typeName'] ?? parts['type'])
+    .replace(/^Zod/, '')
+    .toLowerCase();
+const distinct = (shape: Shape): Shape => [...new Map(shape.map((each) => [JSON.stringify(each), each])).values()];
+
+function shapeOf(schema: unknown, outer: readonly unknown[], count: { parts: number }): Shape {
+  if (!isPart(schema)) return [];
+  if (outer.includes(schema)) return [{ unknown: outer.length - outer.indexOf(schema) }];
+  const parts = partsOf(schema);
+  const lazy = parts['getter'] as (() => unknown) | undefined;
+  if (++count.parts > partsMax || outer.length > depthMax || (lazy?.length ?? 0) > 0) return unreadable;
+  const shapeOfAll = (inner: readonly unknown[]): Shape =>
+    distinct(inner.flatMap((each) => shapeOf(each, [...outer, schema], count)));
+  const [wrapped, elements] = [wrappers.flatMap((name) => parts[name]), collections.flatMap((name) => parts[name])];
+  // In zod 3, `type` has the schema inside an array or a brand.
+  (parts['typeName'] === 'ZodArray' ? elements : wrapped).push(parts['type']);
+  wrapped.push(lazy?.(), schema['kind'] === 'alias' ? schema['resolution'] : undefined);
+  return distinct([...variantOf(schema, elements.filter(isPart), shapeOfAll), ...shapeOfAll(wrapped)]);
+}
+
+function variantOf(
+  schema: Parts,
+  elements: readonly Parts[],
+  shapeOfAll: (inner: readonly unknown[]) => Shape,
+): Variant[] {
+  const parts = partsOf(schema);
+  const isOfArktype = schema['kind'] === 'structure' && parts['sequence'] === undefined;
+  // An index signature of arktype is a part of its own.
+  const inner = elements.map((part) => (part['kind'] === 'index' ? partsOf(part)['value'] : part));
+  const each = shapeOfAll(inner);
+  if (!isOfArktype && !typeOf(parts).includes('object')) return each.length === 0 ? [] : [{ each }];
+  const fields = Object.fromEntries(fieldsOf(parts).map(([name, field]) => [name, shapeOfAll([field])]));
+  const others = elements.map((part) => typeOf(partsOf(part))).find((type) => type !== 'never');
+  const takesAnything = others === 'unknown' || others === 'any';
+  if (others !== undefined && !takesAnything) return [{ fields, each }];
+  const isLoose = isOfArktype
+    ? parts['undeclared'] !== 'delete' && parts['undeclared'] !== 'reject'
+    : takesAnything || parts['unknownKeys'] === 'passthrough' || parts['type'] === 'loose_object';
+  return [isLoose ? { fields, isLoose } : { fields }];
+}

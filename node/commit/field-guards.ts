@@ -1,0 +1,45 @@
+/** Keeps a blind write from erasing a stored field that its schema does not declare (docs/how-features-work.md). */
+import { parseShape, undeclaredFields, type Shape } from '../../client/formats/declared-fields.ts';
+import type { SpaceRecord } from '../../client/formats/space-record.ts';
+import { DtpError } from '../../client/wire/errors.ts';
+import type { Value } from '../../client/wire/messages/transaction.ts';
+import { withoutExpiry } from '../../client/wire/values/expiry.ts';
+import { decodeValue } from '../../client/wire/values/values.ts';
+
+/** A write that depends on the row that it replaces. */
+export interface Guard {
+  readonly written: Value;
+  /** Of the schemas that may have made it. */
+  readonly shapes: readonly Shape[];
+}
+
+const shapesMax = 100;
+
+export class Shapes {
+  readonly #byText = new Map<unknown, Shape>();
+
+  /** Undefined if the text is malformed. */
+  of(text: unknown): Shape | undefined {
+    const shape = this.#byText.get(text) ?? parseShape(text);
+    if (this.#byText.size === shapesMax) this.#byText.clear();
+    if (shape !== undefined) this.#byText.set(text, shape);
+    return shape;
+  }
+}
+
+/** Whether a row can have a field that the schema in force does not declare. */
+export const mayHaveOtherFields = ({ fields, otherFields, migration }: SpaceRecord): boolean =>
+  fields !== undefined && (otherFields !== undefined || migration !== null);
+
+export function erasesField(shapes: readonly Shape[], stored: Value, written: Value): boolean {
+  if (stored === null || written === null || shapes.length === 0) return false;
+  try {
+    const before = decodeValue(withoutExpiry(stored));
+    const lacking = shapes.filter((shape) => undeclaredFields(shape, before, undefined, 1).length > 0);
+    return lacking.some((shape) => undeclaredFields(shape, before, decodeValue(withoutExpiry(written)), 1).length > 0);
+  } catch (error) {
+    // Bytes that are no value have no fields.
+    if (error instanceof DtpError) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,162 @@
+/** In a space with a version, only a migration function or `dropFields` erases a field that a schema lacks. */
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { z as z3 } from 'zod/v3';
+import { inCurrentVersion } from '../../../client/cli/interchange/conversion.ts';
+import { space } from '../../../client/index.ts';
+import { decodeValue, encodeValue } from '../../../client/wire/values/values.ts';
+import { outdated, run, warningsOf } from './programs.ts';
+
+const text = z.string().optional();
+const ticket = (schema, version = 1, more = {}) => space('ticket', schema, { version, ...more });
+const refused = outdated({ reason: 'undeclared-field' });
+const ofOtherLibrary = (schema) => ({
+  '~standard': { version: 1, vendor: 'other', validate: schema['~standard'].validate },
+});
+const objectOf = (object, string) => (names) => {
+  const fields = Object.fromEntries(names.map((name) => [name, string]));
+  return object({ ...fields, meta: object(fields) });
+};
+const plain = objectOf(z.object, text);
+
+describe.each([
+  ['zod', plain],
+  ['an index', plain, { by: { a: (row) => row.a } }],
+  ['zod 3', objectOf(z3.object, z3.string().optional())],
+  ['a loose schema', objectOf(z.looseObject, text)],
+  ['a union', (names) => z.union([z.object({ kind: z.literal(1), b: text }), plain(names)])],
+  ['another library', (names) => ofOtherLibrary(plain(names))],
+])('with %s', (_, schemaOf, more) => {
+  it('a field that was added without a version stays on every path', () =>
+    run(async ({ db, cluster }) => {
+      const [older, newer] = [['a'], ['a', 'b']].map((names) => ticket(schemaOf(names), 1, more));
+      const next = { a: 'new', meta: {} };
+      const writes = [
+        (handle, key) => handle.set(key, next),
+        (handle, key) => handle.set(key, next, { keepExpiry: true }),
+        (handle, key) => handle.setMany([[key, next]]),
+        (handle, key) => handle.setMany([[key, next]], { keepExpiry: true }),
+        (handle, key) =>
+          handle.transaction(async (tx) => void (await tx.get(key), tx.set(key, next)), { maxAttempts: 1 }),
+        (handle, key) => handle.transaction((tx) => Promise.all([tx.get(key), tx.set(key, next)])),
+      ];
+      for (const [id, write] of writes.entries()) {
+        const handle = await cluster.connect();
+        await handle.set(older('first'), next);
+        await db.set(newer(id), { a: 'a', b: 'b', meta: { a: 'a', b: 'b' } });
+        await write(handle, older(id));
+        expect(await db.get(['ticket', id])).toEqual({ a: 'new', b: 'b', meta: { b: 'b' } });
+      }
+      await db.set(newer(0), next);
+      expect(await db.get(['ticket', 0])).toEqual(next);
+    }));
+});
+
+it.each([z.object, z.looseObject])(
+  'a renamed field stays until a function converts it or it is dropped (%#)',
+  (object) =>
+    run(async ({ db }) => {
+      const schema = object({ owner: text });
+      await db.set(ticket(object({ assignee: text, fax: text }))(1), { assignee: 'bob', fax: '1' });
+      await db.set(ticket(schema, 2)(1), {});
+      await expect(db.migrate(ticket(schema, 2))).rejects.toMatchObject({ details: { field: 'assignee' } });
+      const migrations = { 3: ({ assignee, ...rest }) => ({ ...rest, owner: assignee }) };
+      await db.migrate(ticket(schema, 3, { migrations }), { dropFields: ['fax'] });
+      expect(await db.get(['ticket', 1])).toEqual({ owner: 'bob' });
+    }),
+);
+
+it('refuses a write that cannot keep a field, unless the version drops it', () =>
+  run(async ({ db }) => {
+    const schemaOf = (more) => z.object({ lines: z.array(z.object({ sku: text, ...more })) });
+    for (const id of [1, 2]) await db.set(ticket(schemaOf({ note: text }))(id), { lines: [{ sku: 'x', note: 'n' }] });
+    await expect(db.set(ticket(schemaOf(), 2)(1), { lines: [{ sku: 'y' }] })).rejects.toMatchObject(refused);
+    await expect(db.set(ticket(z.strictObject({}))(1), {})).rejects.toMatchObject(refused);
+    const dropping = ticket(schemaOf(), 2, { migrations: { 2: { dropFields: ['lines.*.note'] } } });
+    await db.set(dropping(1), { lines: [{ sku: 'y' }] });
+    await db.migrate(dropping);
+    expect(await db.getMany([1, 2].map((id) => ['ticket', id]))).toEqual(
+      ['y', 'x'].map((sku) => ({ lines: [{ sku }] })),
+    );
+  }));
+
+it('keeps a field of a row that does not fit, and one beside a generated default', () =>
+  run(async ({ db }) => {
+    let count = 0;
+    const older = ticket(z.object({ state: z.enum(['open']), id: z.number().default(() => count++) }));
+    await db.migrate(older);
+    for (const state of ['open', 'held']) {
+      await db.set(ticket(undefined)(1), { state, isPrivate: true });
+      await db.set(older(1), { state: 'open', id: 1 });
+      expect(await db.get(['ticket', 1])).toEqual({ state: 'open', id: 1, isPrivate: true });
+    }
+  }));
+
+it('lets a program remove what its definition knows', () =>
+  run(async ({ db }) => {
+    const [warnings, owned] = [warningsOf(db), z.object({ owner: text })];
+    const rename = ({ assignee, ...rest }) => ({ owner: assignee, ...rest });
+    const tree = z.object({ assignee: text, child: z.lazy(() => tree).optional() });
+    const definitions = [
+      [undefined],
+      [tree],
+      [z.record(z.string(), z.string())],
+      [owned.loose()],
+      [owned.extend({ assignee: text }).transform(rename)],
+      [owned.transform((row) => (row.owner ? row : { assignee: 'bob' }))],
+      [z.preprocess(rename, owned)],
+      [z.union([z.object({ assignee: z.string() }), owned])],
+      [owned, { migrations: { 2: rename } }],
+      [owned.required(), { migrate: rename }],
+    ];
+    for (const [i, [schema, more]] of definitions.entries()) {
+      await db.set([`s${i}`, 1], { assignee: 'bob', ...(schema === tree && { child: { assignee: 'bob' } }) });
+      await db.set(space(`s${i}`, schema, { version: 2, ...more })(1), { owner: 'ann' });
+      expect([i, await db.get([`s${i}`, 1])]).toEqual([i, schema === tree ? {} : { owner: 'ann' }]);
+    }
+    expect(warnings).toEqual([]);
+  }));
+
+it('needs neither a read nor rights on the whole space, unless the row has such a field', () =>
+  run(
+    async ({ db, cluster }) => {
+      const [older, newer] = [['a'], ['a', 'b']].map((names) => ticket(plain(names)).family('acme'));
+      const handle = await cluster.connect({ user: 'acme' });
+      await db.set(older(1), { a: 'a', meta: {} });
+      await handle.set(newer(1), { b: 'b', meta: {} });
+      await expect(handle.set(older(1), { meta: {} })).rejects.toMatchObject({ code: 'not-allowed' });
+      await db.set(older(1), { meta: {} });
+      expect(await db.get(newer(1))).toEqual({ b: 'b', meta: {} });
+    },
+    { roles: { acme: { write: [[['ticket', 'acme']]] } }, users: { acme: ['acme'] } },
+  ));
+
+it('keeps the order of writes of which only the first is repeated', () =>
+  run(async ({ db }) => {
+    const [older, newer] = [['a'], ['a', 'b']].map((names) => ticket(plain(names))(1));
+    const row = { a: 'last', b: 'b', meta: {} };
+    for (const key of [older, newer]) await db.set(key, row);
+    for (const keepExpiry of [false, true]) {
+      await Promise.all([
+        db.set(older, { a: 'first', meta: {} }, { expireInMs: 60_000 }),
+        db.set(newer, row, { keepExpiry }),
+      ]);
+      const { value, expiresAt } = await db.entry(newer);
+      expect([value, expiresAt !== undefined]).toEqual([row, keepExpiry]);
+    }
+  }));
+
+it('indexes a kept field that a loose schema shows', () =>
+  run(async ({ db }) => {
+    const by = { b: (row) => row.b };
+    await db.set(ticket(z.object({ b: text }), 1, { by })(1), { b: 'b' });
+    const loose = ticket(z.looseObject({ a: text }), 2, { by, migrations: { 2: { keepsIndexes: ['b'] } } });
+    await db.set(loose(1), { a: 'a' });
+    expect(await db.count(loose.by.b.equals('b'))).toBe(1);
+  }));
+
+it('an export or a restore of keys keeps a field that a function passes on', () => {
+  const migrations = { 2: { convert: ({ old, ...rest }) => ({ ...rest, a: old }), dropFields: ['fax'] } };
+  const key = ticket(z.object({ a: text }), 2, { migrations })(1);
+  expect(decodeValue(inCurrentVersion(key, encodeValue({ old: 'a', b: 'b', fax: '1' })))).toEqual({ a: 'a', b: 'b' });
+});
