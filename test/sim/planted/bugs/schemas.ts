@@ -110,8 +110,8 @@ export const schemaBugs: readonly PlantedBug[] = [
   }),
   inModel('version-stripped', 'Until a version is in force, a value may replace a row of a higher version.', {
     module: checks,
-    find: "$commit.names['restore'] !== true",
-    replace: '($rule?.record.version ?? 0) > 0',
+    find: "$commit.names['restore'] === true",
+    replace: '($rule?.record.version ?? 0) === 0',
     where: ['const $rule = $spaceRules.ruleOf($key);'],
   }),
   inModel('indexes-in-force-not-kept', 'A newer program writes although it lacks an index that is in force.', {
