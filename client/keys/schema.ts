@@ -5,7 +5,7 @@ import { DtpError } from '../wire/errors.ts';
 import type { SchemaVersion } from '../wire/values/schema-version.ts';
 import { decodeValue, encodeVersioned } from '../wire/values/values.ts';
 import { droppedFields, valueAt, type FieldPath } from './field-paths.ts';
-import { declaredFieldsOf, type DeclaredFields } from './fields/declared.ts';
+import { declaredFieldsOf, type DeclaredFields } from './schema-fields.ts';
 import { isPlainObject } from './indexes.ts';
 import type { Key } from './keys.ts';
 import { rangeOf, type NumberRange } from './schema-range.ts';

@@ -6,7 +6,7 @@ import { withExpiryOf, withoutExpiry } from '../wire/values/expiry.ts';
 import { schemaVersionOf } from '../wire/values/schema-version.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
 import { droppedFields, pathText, setField, valueAt, type FieldPath } from './field-paths.ts';
-import type { Omission } from './fields/undeclared.ts';
+import type { Omission } from './omitted-fields.ts';
 import { isPlainObject } from './indexes.ts';
 import type { Key } from './keys.ts';
 import { schemaVersionFor, spaceOf, type SpaceDefinition } from './space.ts';

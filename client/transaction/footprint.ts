@@ -400,12 +400,7 @@ export class Footprint {
     const plain = orderOf(reads.sort(byPartitionAndKey), changes.sort(byPartitionAndKey));
     if (plain.operations !== null && this.hasRenewals) plain.level = levelOfRenewals;
     if (this.#extra !== undefined && this.#entries.size === limits.transactionKeysMax) plain.level = levelOfExtraKey;
-    const claims = this.#claims;
-    if (claims !== undefined && changes.length > 0) {
-      plain.claims = claims.flatFor(changes);
-      plain.fields = claims.fields;
-      plain.isBlind = changes.some(({ read, value, changedAs }) => read === 'seen' && value !== null && claims.isBlindWrite(changedAs));
-    }
+    if (changes.length > 0) this.#claims?.addTo(plain, changes);
     const order = this.wantsResults ? { wantsResults: true, ...plain } : plain;
     return ranges.length === 0 ? order : withRanges(order, ranges);
   }

@@ -5,6 +5,13 @@ import type { Key } from '../keys/keys.ts';
 import { hasTableIndexes, spaceNameOf, spaceOf, tenantSpaceNameOf, type SpaceDefinition } from '../keys/space.ts';
 import { DtpError } from '../wire/errors.ts';
 
+interface ChangedKey {
+  readonly changedAs: Key | undefined;
+  readonly read: string;
+  /** As it was read. */
+  readonly value: Uint8Array | null;
+}
+
 export class SpaceClaims {
   /** By space. */
   readonly #versions = new Map<string, number>();
@@ -55,11 +62,6 @@ export class SpaceClaims {
     fields.push(space, text);
   }
 
-  /** Undefined if all schemas declare the fields of those in force. */
-  get fields(): readonly string[] | undefined {
-    return this.#hasOtherFields ? this.#fields : undefined;
-  }
-
   addBlindWrite(key: Key): void {
     (this.#blindWrites ??= new Set()).add(key);
   }
@@ -84,8 +86,16 @@ export class SpaceClaims {
     return this.#hasTenants ? tenantSpaceNameOf(key) : undefined;
   }
 
+  addTo(order: { claims?: unknown; fields?: unknown; isBlind?: boolean }, changes: readonly ChangedKey[]): void {
+    order.claims = this.#flatFor(changes);
+    order.fields = this.#hasOtherFields ? this.#fields : undefined;
+    order.isBlind = changes.some(
+      ({ read, value, changedAs }) => read === 'seen' && value !== null && this.isBlindWrite(changedAs),
+    );
+  }
+
   /** Flat: name, claim. A claim covers its whole space, so one key without a version lowers it to 0. */
-  flatFor(changes: readonly { readonly changedAs: Key | undefined }[]): (string | number)[] {
+  #flatFor(changes: readonly ChangedKey[]): (string | number)[] {
     for (const { changedAs } of changes) {
       if (spaceOf(changedAs)?.versioning !== undefined) continue;
       for (const name of [spaceNameOf(changedAs as Key), this.#tenantSpaceOf(changedAs as Key)])

@@ -2,7 +2,7 @@
 import type { Router } from '../../connection/routing.ts';
 import { noFields } from '../../formats/declared-fields.ts';
 import { inspect } from '../../inspect.ts';
-import { fieldsTextOf } from '../../keys/fields/undeclared.ts';
+import { fieldsTextOf } from '../../keys/omitted-fields.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { requireCoverage } from '../../ranges/index-coverage.ts';
 import { present } from '../../ranges/instant.ts';

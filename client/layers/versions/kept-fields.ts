@@ -4,7 +4,7 @@ import { namesField } from '../../formats/declared-fields.ts';
 import { recordedShape } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { acceptedAs, fieldNameOf } from '../../keys/field-paths.ts';
-import { omissionOf } from '../../keys/fields/undeclared.ts';
+import { omissionOf } from '../../keys/omitted-fields.ts';
 import type { Key } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { undeclaredAdvice, withUndeclaredFields } from '../../keys/unknown-fields.ts';

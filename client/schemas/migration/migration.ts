@@ -11,7 +11,7 @@ import type { Router } from '../../connection/routing.ts';
 import { withFields, type SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { acceptedAs, fieldNameOf } from '../../keys/field-paths.ts';
-import { fieldsTextOf } from '../../keys/fields/undeclared.ts';
+import { fieldsTextOf } from '../../keys/omitted-fields.ts';
 import { builtState, mayServe } from '../../keys/index-states.ts';
 import { stateKeyOf, type Index, type TenantFamily } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';

@@ -3,7 +3,7 @@ import { undeclaredFields } from '../../formats/declared-fields.ts';
 import { inspect } from '../../inspect.ts';
 import { expiringLike } from '../../keys/expiring.ts';
 import type { FieldPath } from '../../keys/field-paths.ts';
-import { without } from '../../keys/fields/undeclared.ts';
+import { without } from '../../keys/omitted-fields.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import { inSpace, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';

@@ -1,6 +1,6 @@
 /** Reads which fields a schema declares. Standard Schema does not say, so this knows the structures of zod, valibot and arktype. */
-import { shapeBytesMax, type Shape, type Variant } from '../../formats/declared-fields.ts';
-import { fieldsOf, partsOf } from '../identity/conversions.ts';
+import { shapeBytesMax, type Shape, type Variant } from '../formats/declared-fields.ts';
+import { fieldsOf, partsOf } from './identity/conversions.ts';
 
 export interface DeclaredFields {
   readonly shape: Shape;
