@@ -27,8 +27,8 @@ room('client/config', '^client/config/', 'client/wire', 'claims');
 room(
   'client',
   '^client/(?!(database|index|deprecated|proof)[.]ts$)((ranges|connection|transaction|keys|keys/identity)/)?[^/]+$' +
-    // Lookups ask a node for the record of their space, and compare their build with it.
-    '|^client/(admin/(node-call|retry-request)|schemas/(records|compatibility|builds/[^/]+))[.]ts$',
+    // Reads ask a node for the record of their space, and compare their functions with it.
+    '|^client/(admin/(node-call|retry-request)|schemas/(records|compatibility|(builds|functions)/[^/]+))[.]ts$',
   'client/wire',
   'client/config',
 );

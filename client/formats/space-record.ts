@@ -20,7 +20,7 @@ export interface SourceHashes {
   readonly constants: string;
   /** Of what often changes without effect: values that may be caches, and the conversions of the schema. */
   readonly state: string;
-  /** Of all that is equal in every process of one program. */
+  /** Of all that is equal in every process of one program. The part before its dot leaves out the structure of the code. */
   readonly stable: string;
   /** Something could not be read, so equal hashes prove nothing. */
   readonly isPartial?: boolean;
@@ -37,6 +37,36 @@ export interface RecordedIndex {
   readonly former?: readonly string[];
   /** The user has stated that these builds are the same, so they share their turns. */
   readonly same?: readonly string[];
+  /** `sameIndexes` was used in this version. The option may still be in the program, so it does not extend to an edited function. */
+  readonly hasStatement?: boolean;
+}
+
+/** The recipe for the rows on which a migration function was tried (schemas/functions/made-up-rows.ts). */
+export interface MadeUpRows {
+  readonly fields: readonly (readonly [name: string, kind: string])[];
+  readonly cases: readonly string[];
+}
+
+/** Of a migration function without its side effects (keys/identity/computation.ts). */
+export interface FunctionHashes {
+  /** Without the helpers. */
+  readonly own: string;
+  readonly code: string;
+  readonly constants: string;
+  /** Of its names, operators and constants, in any order. */
+  readonly terms: string;
+  /** The number of `throw` statements. */
+  readonly throws: number;
+  readonly isComplete: boolean;
+  readonly rows: MadeUpRows;
+  /** One word for each of these rows. */
+  readonly results: string;
+}
+
+export interface RecordedFunction extends FunctionHashes {
+  readonly version: number;
+  /** The version of the function before it, or 1. */
+  readonly previous: number;
 }
 
 /** A copy of the state key of an index. */
@@ -73,6 +103,8 @@ export interface SpaceRecord {
   readonly fields?: string | undefined;
   /** The same for the latest other schemas that have written since. Nodes add one before they store its rows. */
   readonly otherFields?: readonly string[] | undefined;
+  /** The migration functions that rows may have been through. A version has several if later ones were corrections, or accepted. */
+  readonly functions?: readonly RecordedFunction[];
   /** Null unless the migration to the version in force is unfinished. */
   readonly migration: MigrationProgress | null;
   /** Only clients read it. */
@@ -163,6 +195,7 @@ export function encodeSpaceRecord(record: SpaceRecord): Uint8Array {
     states = [],
     turn,
     isChangingTurn,
+    functions,
   } = record;
   return encodeValue({
     version,
@@ -170,6 +203,7 @@ export function encodeSpaceRecord(record: SpaceRecord): Uint8Array {
     indexes,
     migration,
     details,
+    ...(functions !== undefined && { functions }),
     ...(turn !== undefined && { turn, isChangingTurn }),
     ...(hasTableIndexes === true && { hasTableIndexes }),
     ...(record.fields !== undefined && { fields: record.fields }),
@@ -194,6 +228,7 @@ function isRecord(value: unknown): value is SpaceRecord {
     indexes,
     migration,
     turn = 0,
+    functions = [],
     otherFields = [],
   } = (value ?? {}) as Record<string, unknown>;
   const { phase, rows } = (migration ?? {}) as Record<string, unknown>;
@@ -203,6 +238,8 @@ function isRecord(value: unknown): value is SpaceRecord {
     Array.isArray(indexes) &&
     indexes.every(isIndex) &&
     Array.isArray(otherFields) &&
+    Array.isArray(functions) &&
+    functions.every(isFunction) &&
     Number.isSafeInteger(turn) &&
     (turn as number) >= 0 &&
     (migration === null || (typeof phase === 'string' && phase.length <= 100 && Number.isSafeInteger(rows)))
@@ -212,6 +249,11 @@ function isRecord(value: unknown): value is SpaceRecord {
 function isIndex(value: unknown): boolean {
   const { name, unique, fingerprint } = (value ?? {}) as Record<string, unknown>;
   return typeof name === 'string' && typeof unique === 'boolean' && typeof fingerprint === 'string';
+}
+
+function isFunction(value: unknown): boolean {
+  const { version, previous, results } = (value ?? {}) as Record<string, unknown>;
+  return isVersion(version) && isVersion(previous) && typeof results === 'string';
 }
 
 function isVersion(value: unknown): boolean {

@@ -31,6 +31,16 @@ interface Step {
   readonly dropFields?: readonly string[];
 }
 
+export interface Conversion {
+  readonly version: number;
+  /** The version of the function before it, or 1. */
+  readonly previous: number;
+  readonly convert: MigrationFunction;
+}
+
+/** The record of a space has room for this many of the latest functions. */
+const comparedMax = 16;
+
 const stepNames: Record<keyof MigrationStep, true> = { convert: true, keepsIndexes: true, dropFields: true };
 
 /** It is also the schema version of the rows that its definition writes. */
@@ -39,6 +49,9 @@ export class Versioning implements SchemaVersion {
   readonly oldestReader: number;
   /** The versions that have a function, or had one, in ascending order. */
   readonly functions: readonly number[];
+  /** The functions that must be the recorded ones: those from version `oldestCompared` on, unless a removed one follows. */
+  readonly conversions: readonly Conversion[];
+  readonly oldestCompared: number;
   readonly #space: string;
   readonly #steps: readonly Step[];
 
@@ -51,6 +64,14 @@ export class Versioning implements SchemaVersion {
     this.#steps = Object.entries(migrations).map(([name, step]) => stepOf(name, step, this.version, indexes));
     this.functions = this.#steps.filter(({ convert }) => convert !== undefined).map((step) => step.version);
     this.oldestReader = this.oldestReaderAt(this.version);
+    this.oldestCompared = this.functions.at(-comparedMax) ?? 1;
+    this.conversions = this.#steps
+      .filter((step) => step.convert && step.version >= this.oldestCompared && !this.refusesRowsBefore(step.version))
+      .map((step) => ({
+        version: step.version,
+        previous: this.oldestReaderAt(step.version - 1),
+        convert: step.convert as MigrationFunction,
+      }));
   }
 
   /** The `oldestReader` of the rows that this version has written. */

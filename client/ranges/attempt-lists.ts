@@ -25,6 +25,7 @@ import { isInstantLost, PageCall, type Ask } from './page-call.ts';
 import { Pager } from './pages.ts';
 import { flagsOf, rowDecoder, rowOptionNames, Rows, type Row, type RowOptions } from './rows.ts';
 import { select, type Selector } from './selector.ts';
+import { checkedPage } from '../schemas/functions/reads.ts';
 
 export interface Lister {
   readonly router: Router;
@@ -59,6 +60,10 @@ export class AttemptLists {
     this.#holdsSnapshots = previous !== null && (previous.hasLostInstant || previous.#holdsSnapshots);
     this.#lister = lister;
     this.#footprint = footprint;
+  }
+
+  get router(): Router {
+    return this.#lister.router;
   }
 
   get obstacle(): Obstacle | null {
@@ -136,7 +141,7 @@ export class AttemptLists {
       {
         isDone: () => pager.isDone,
         page: async (limit) => {
-          const { rows, next, isPoint } = await pager.next(limit);
+          const { rows, next, isPoint } = await checkedPage(router, selection, pager.next(limit));
           return { rows: limit === 0 || isPoint === true ? rows : own.mergedWith(rows, next, this.presumedVersion) };
         },
         row: (reader) => {

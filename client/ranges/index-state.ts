@@ -31,6 +31,7 @@ import { asking } from './page-call.ts';
 import { Pager } from './pages.ts';
 import { readAt } from './point-read.ts';
 import { rowsOfSpace, selectionOf, type Scanned } from './scan.ts';
+import { spotCheck } from '../schemas/builds/spot-checks.ts';
 
 /** Released clients have the same constant. */
 const trustMs = 1_000;
@@ -85,7 +86,18 @@ function heldTrust(router: Router, defined: DefinedIndex, moment: Moment): Trust
 /** The result of `requireBuilt`, if that needs no request. */
 export function knownTrust(router: Router, defined: DefinedIndex, moment: Moment): Trust | undefined {
   const trust = heldTrust(router, defined, moment);
-  return trust !== undefined && isCoverageKnown(router, defined, trust.state, moment) ? trust : undefined;
+  if (trust === undefined || spotCheckFor(router, defined, trust.state, moment) !== undefined) return undefined;
+  return isCoverageKnown(router, defined, trust.state, moment) ? trust : undefined;
+}
+
+function spotCheckFor(
+  router: Router,
+  defined: DefinedIndex,
+  state: unknown,
+  { at }: Moment,
+): Promise<void> | undefined {
+  const isInForce = at === NEWEST && isBuiltState(state) && state.version === defined.space.versioning?.version;
+  return isInForce ? spotCheck(router, defined, state.builds) : undefined;
 }
 
 /** For a state that serves the definition. @throws (rejects with) DtpError `index-not-built` if the entries are another function's. */
@@ -97,7 +109,7 @@ export async function requireAgreement(
   options: OperationOptions,
 ): Promise<void> {
   if (isBeingAdopted(state, defined)) return void (await compareRows(router, defined, moment, 'adoption'));
-  await requireCoverage(router, defined, state, moment);
+  await (spotCheckFor(router, defined, state, moment) ?? requireCoverage(router, defined, state, moment));
   if (isOfOtherBuild(state, defined)) await awaitComparison(router, defined, moment, options);
 }
 

@@ -14,6 +14,7 @@ import { flagsOf, rowDecoder, rowOptionNames, Rows, type Row, type RowOptions, t
 import { scopeOf, select, type Selector, type Share } from './selector.ts';
 import { staleMsOf } from './local-get.ts';
 import { lookupSource } from './lookup.ts';
+import { checkedPage } from '../schemas/functions/reads.ts';
 
 /** `timeoutMs` applies to each page. */
 export interface CountOptions extends ReadOptions {
@@ -78,7 +79,11 @@ export class Listing<R = Row> extends Rows<R> {
     };
     const source: RowSource<Row> =
       lookup === undefined
-        ? { isDone: () => pager.isDone, page: (limit) => (isFirst ? firstPage(limit) : pager.next(limit)), row }
+        ? {
+            isDone: () => pager.isDone,
+            page: (limit) => checkedPage(router, selection, isFirst ? firstPage(limit) : pager.next(limit), options),
+            row,
+          }
         : lookupSource(router, lookup, pager, moment === place ? present : moment, options);
     super(source as RowSource<R>, options);
     this.#pager = pager;

@@ -109,7 +109,10 @@ export function inForce(
     if (isStated && coversAllProcesses(old?.same, current.version))
       inherited.push(...own.map((each) => inAllProcesses(each)));
     if (inherited.length > 0) inherited.push(build);
-    return withWriter({ ...index, same }, build, [...inherited, ...(sameIndexes ? statementOn(stated) : stated)]);
+    return withWriter({ ...index, same, ...(sameIndexes && { hasStatement: true }) }, build, [
+      ...inherited,
+      ...(sameIndexes ? statementOn(stated) : stated),
+    ]);
   });
   const declared = space.validator?.declared;
   const record = {

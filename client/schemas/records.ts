@@ -97,7 +97,7 @@ export function changeRecord(
   router: Router,
   name: string,
   change: Change,
-  { timeoutMs, signal }: OperationOptions = {},
+  { timeoutMs, signal, onlyNewFunctions }: OperationOptions & { readonly onlyNewFunctions?: true } = {},
 ): Promise<SpaceRecord> {
   const id = spaceIdOf(name);
   return askAboutSpace(router, id, { timeoutMs, signal }, async (ask) => {
@@ -109,8 +109,11 @@ export function changeRecord(
     );
     const next = await change(record);
     const bytes = next === undefined ? null : encodeSpaceRecord(next);
-    return remember(router, name, router.nowMs(), await ask((request) => [Tag.setSpace, request, id, version, bytes]))
-      .record;
+    const compose = (request: number): SpaceRequest => {
+      const message: SpaceRequest = [Tag.setSpace, request, id, version, bytes];
+      return onlyNewFunctions ? addNames(message, { onlyNewFunctions }) : message;
+    };
+    return remember(router, name, router.nowMs(), await ask(compose)).record;
   });
 }
 

@@ -1,6 +1,12 @@
 import { rejectBy } from '../failure.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
-import type { Waiter } from './footprint.ts';
+import { noWaiters, type Entry, type Waiter } from './footprint.ts';
+
+export function takeWaiters(entry: Entry): readonly Waiter[] {
+  const { waiters } = entry;
+  entry.waiters = noWaiters;
+  return waiters;
+}
 
 /**
  * A read of a transaction that is under way. Its failure must not end the process as an unhandled rejection, because the function may

@@ -6,14 +6,14 @@
  */
 import type { Attempt } from './attempt.ts';
 import { expiring, expiryNames, type Expiry } from '../keys/expiring.ts';
-import { noWaiters, unread, type Change, type Entry, type Footprint, type Waiter } from './footprint.ts';
+import { noWaiters, unread, type Change, type Entry, type Footprint } from './footprint.ts';
 import { inspect } from '../inspect.ts';
 import { decodeKey, type Key } from '../keys/keys.ts';
 import { minimumOf, type Draw, type NextOptions } from './numbers.ts';
 import { encodeOperation, type Bounds } from './operands.ts';
 import { OperationChecks } from './operation-checks.ts';
 import { baseOfOperation, valueAfter } from './operation-result.ts';
-import { PromisedRead } from './promised-read.ts';
+import { PromisedRead, takeWaiters } from './promised-read.ts';
 import { invalid, refuseOptions, refuseUnknown } from '../options.ts';
 import type { AttemptLists } from '../ranges/attempt-lists.ts';
 import type { Moment } from '../ranges/instant.ts';
@@ -26,6 +26,7 @@ import { spaceOf, type InputOf, type NumericKey, type Parts, type SpaceDefinitio
 import { DtpError } from '../wire/errors.ts';
 import { dueMsOf, withFixedExpiry } from '../wire/values/expiry.ts';
 import type { OperationKind, Value, Version } from '../wire/messages/transaction.ts';
+import { asStored, checkedRead, needsCheck } from '../schemas/functions/reads.ts';
 
 /** A value with the version at which it was committed. */
 export interface VersionedValue<T> {
@@ -402,6 +403,8 @@ export class Transaction {
 
   /** `hear`: has it count as heard that this read failed, for a promise that depends on it. */
   #load<R>(key: Key, view: (version: Version, value: Value) => R, hear: () => void = nothing, seesOwnChange = true): Promise<R> {
+    if (seesOwnChange && view !== asStored && needsCheck(this.#lists.router, spaceOf(key)))
+      return checkedRead(this.#lists.router, key, this.#load(key, asStored, hear), view, hear);
     let entry: Entry;
     try {
       entry = this.#reach(key);
@@ -479,12 +482,6 @@ export class Transaction {
 const nextMicrotask = Promise.resolve();
 
 function nothing(): void {}
-
-function takeWaiters(entry: Entry): readonly Waiter[] {
-  const { waiters } = entry;
-  entry.waiters = noWaiters;
-  return waiters;
-}
 
 /** `writtenAt`: from when an expiry counts. */
 export function entryOf(key: Key, version: Version, value: Value, writtenAt = version): VersionedValue<unknown> | undefined {

@@ -31,6 +31,7 @@ import {
   operationSubjects,
   ownsSpace,
   possiblePrefixesOf,
+  writesInSpace,
   type KnownSpaces,
 } from './tenant-rights.ts';
 import { isTicketFor } from './tickets.ts';
@@ -101,10 +102,10 @@ export const permissions = {
       ? null
       : `use ${spaceInWords(space)}`,
   // A version in force binds every writer of the space.
-  [Tag.setSpace]: ([, , space], { rights }, { spaceRules }) =>
-    ownsSpace(space, rights, spaceRules)
+  [Tag.setSpace]: (message, { rights }, { spaceRules }) =>
+    (namesOf(message)['onlyNewFunctions'] === true ? writesInSpace : ownsSpace)(message[2], rights, spaceRules)
       ? null
-      : `change the schema version of ${spaceInWords(space)}: that needs write of its plain keys and of its families`,
+      : `change the schema version of ${spaceInWords(message[2])}: that needs write of its plain keys and of its families`,
   [Tag.restoreSpaces]: admin('restore the cluster'),
 
   // The answer to a flush has none of the status.

@@ -187,7 +187,7 @@ export class SchemaService implements SpaceRecords {
     if (message[0] === Tag.restoreSpaces) return yield* this.#restore(fieldsOf(message));
     if (this.#isClosed) throw new DtpError('unavailable', 'the cluster is closed while it is restored or loaded');
     const { space: id } = fieldsOf(message);
-    const { anyGroup } = namesOf(message);
+    const { anyGroup, onlyNewFunctions } = namesOf(message);
     if (message[0] === Tag.spaceWanted && typeof anyGroup === 'number') return yield* this.copies.read(id, anyGroup);
     let stored = yield* this.#read(id);
     if (message[0] === Tag.spaceWanted) return stored;
@@ -196,7 +196,14 @@ export class SchemaService implements SpaceRecords {
     const isHidden = prefixesOfSpace(id).some((prefix) => client.mayRead?.(prefix) === false);
     if (stored.value === null && isHidden && this.#options.spaceRules.isTenant(tenantIdOf(id)))
       yield* this.#requireUnused(id);
-    if (record !== null) stored = yield* this.#write(id, stored, decodeSpaceRecord(record));
+    if (record !== null) {
+      const given = decodeSpaceRecord(record);
+      stored = yield* this.#write(
+        id,
+        stored,
+        onlyNewFunctions === true ? withNewFunctions(stored.value, given) : given,
+      );
+    }
     if (stored.value !== null) yield* this.#untilEnforced(id, stored.version);
     return stored;
   }
@@ -290,6 +297,19 @@ export class SchemaService implements SpaceRecords {
 function withRows(record: SpaceRecord, newestRow: number, fields: string | undefined): SpaceRecord {
   const raised = newestRow > record.newestRow ? { ...record, newestRow } : record;
   return fields === undefined ? raised : (withFields(raised, fields) ?? raised);
+}
+
+/** Any writer of the space may ask for this, so it replaces nothing and leaves room for a migration. */
+function withNewFunctions(stored: Value, given: SpaceRecord): SpaceRecord {
+  const record = decodeSpaceRecord(stored);
+  const { functions: old = [] } = record;
+  const added = given.functions?.filter(({ version }) => !old.some((each) => each.version === version)) ?? [];
+  const next = { ...record, functions: [...old, ...added] };
+  if (encodeSpaceRecord(next).length <= 0.75 * spaceRecordBytesMax) return next;
+  throw new DtpError(
+    'change-refused',
+    'the record of the space has no room for more migration functions; run db.migrate(space)',
+  );
 }
 
 /** The progress of a migration counts the rows of all tenants. */

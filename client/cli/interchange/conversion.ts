@@ -12,6 +12,7 @@ import { schemaVersionOf } from '../../wire/values/schema-version.ts';
 import { encodeValue } from '../../wire/values/values.ts';
 import { formatKey } from '../data/keys.ts';
 import { InputError } from '../exit-codes.ts';
+import { checkFunctions, needsCheck } from '../../schemas/functions/reads.ts';
 
 /**
  * The stored value as a migration would leave it, with its expiry. No later migration may come to store its defaults and the results of
@@ -50,9 +51,10 @@ export class DeletedFunctions {
     this.#db = db;
   }
 
-  /** Rejects if a row of this version would get the current one without a function that it needs. */
+  /** Rejects if a row of this version would get the current one without a function that it needs, or has been through another. */
   async refuse(key: Key, rowVersion: number): Promise<void> {
     const space = spaceOf(key);
+    if (space && needsCheck(routerOf(this.#db), space)) await checkFunctions(routerOf(this.#db), space, rowVersion);
     if (space === undefined || rowVersion >= schemaVersionFor(space).version) return;
     const { name } = space;
     if (!this.#records.has(name)) this.#records.set(name, await recordForTools(routerOf(this.#db), name));

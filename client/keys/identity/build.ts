@@ -15,7 +15,7 @@ const withoutVersion = (build: string): string => build.slice(0, build.lastIndex
 const versionOf = (build: string): number => Number(build.slice(build.lastIndexOf('/') + 1));
 
 /**
- * Stands for all processes with this code, whatever their caches and unreadable parts hold. A changed constant looks like a cache,
+ * Stands for all processes with this code, whatever their caches and unreadable parts hold. An edit can hide in those,
  * so it covers only one version.
  */
 export const inAllProcesses = (build: string, version = versionOf(build)): string =>
@@ -39,7 +39,11 @@ export function renewedFor(build: string, same: readonly string[], from: number)
 export const endsBefore = (build: string, version: number): boolean =>
   build.includes(anyState) && versionOf(build) < version;
 
-/** What `sameIndexes` records. It covers all processes of a build only if they do differ, because that also hides an edited constant. */
+/** Whether one of the builds has the same names, operators and constants, as another compiler's output does. */
+export const hasTermsOf = (builds: readonly string[] | undefined, build: string): boolean =>
+  builds?.some((each) => each.startsWith(build.slice(0, build.indexOf('.') + 1))) === true;
+
+/** What `sameIndexes` records. It covers all processes of a build only if they do differ, because that can hide an edit. */
 export function statementOn(builds: readonly string[]): string[] {
   const varies = (build: string): boolean =>
     build.includes(unreadable) ||

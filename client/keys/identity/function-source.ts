@@ -6,8 +6,20 @@ import { hash } from 'node:crypto';
 import { types } from 'node:util';
 import type { SourceHashes } from '../../formats/space-record.ts';
 import { conversionsIn } from './conversions.ts';
-import { builtInNameOf, isEnvironment, isStandardGlobal, scopesOf, sourceOf, type Variables } from './scopes.ts';
+import {
+  hashOf,
+  isNative,
+  isObject,
+  textOf,
+  builtInNameOf,
+  isEnvironment,
+  isStandardGlobal,
+  scopesOf,
+  sourceOf,
+  type Variables,
+} from './scopes.ts';
 import { Syntax, type Reference } from './syntax.ts';
+import { Computation, termsOf } from './computation.ts';
 
 /** They bound the work for a function that reaches a large part of its program. */
 const functionsMax = 300;
@@ -15,11 +27,6 @@ const valuesMax = 1_000_000;
 
 /** The built-ins that can read fields without their names. */
 const enumerations = /^(?:Object|Reflect|JSON|URLSearchParams|url|util|querystring|native|\.hasOwnProperty)\b/;
-
-const hashOf = (parts: unknown[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 12);
-const textOf = (value: unknown): string => `${typeof value} ${String(value)}`;
-const isNative = (fn: unknown): boolean => typeof fn === 'function' && /\[native code\]\s*\}$/.test(sourceOf(fn));
-const isObject = (value: unknown): value is Variables => Object(value) === value;
 
 /** A program may call `space()` again for each request. */
 const syntaxes = new Map<string, Syntax>();
@@ -218,10 +225,12 @@ export function sourceHashesOf(
     }
   });
   const mayVary = hasState || isPartial;
+  const computation = new Computation(fn as object);
+  const unwritten = mayVary ? computation.captured.map(textOf) : [];
   return {
     own: hashOf(tokens.map((each) => (typeof each === 'string' ? each : 'value' in each && textOf(each.value)))),
     code: hashOf([code, mayVary && literals.map(([position]) => position)]),
-    constants: hashOf(mayVary ? literals : captured),
+    constants: hashOf(mayVary ? [literals, unwritten] : captured),
     state: hashOf([
       captured,
       settings,
@@ -230,7 +239,7 @@ export function sourceHashesOf(
       conversions.settings,
       [...visible].sort(),
     ]),
-    stable: hashOf([description.stable, conversions.stable]),
+    stable: `${termsOf(computation)}.${hashOf([description.stable, unwritten, conversions.stable])}`,
     ...((isPartial || conversions.isPartial) && { isPartial: true }),
   };
 }

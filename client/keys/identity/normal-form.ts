@@ -19,7 +19,7 @@ const isNamed = (node: AnyNode, name: string): boolean => node.type === 'Identif
 const statementsOf = (node?: AnyNode | null): AnyNode[] =>
   !node ? [] : node.type === 'BlockStatement' ? node.body : [node];
 
-function mapped(node: AnyNode, change: (child: AnyNode) => AnyNode): AnyNode {
+export function mapped(node: AnyNode, change: (child: AnyNode) => AnyNode): AnyNode {
   const part = (value: unknown): unknown =>
     Array.isArray(value) ? value.map(part) : isNode(value) ? change(value) : value;
   return make(node.type, Object.fromEntries(Object.entries(node).map(([name, value]) => [name, part(value)])));
@@ -46,6 +46,8 @@ function binary(node: BinaryExpression): AnyNode {
   if (operator === '*' && left.type === 'Literal' && typeof left.value === 'number' && typeof right.value === 'number')
     return literal(left.value * right.value);
   const isOfTexts = left.type === 'UnaryExpression' && left.operator === 'typeof' && typeof right.value === 'string';
+  if (isOfTexts && right.value === 'u' && /^[<>]$/.test(operator))
+    return changed({ operator: operator === '>' ? '===' : '!==', right: literal('undefined') });
   return isOfTexts && operator === '==' ? changed({ operator: '===' }) : node;
 }
 

@@ -1,5 +1,5 @@
 /** Asks the runtime for the variables that a function captures. The inspector's session is within the process, and opens no port. */
-import { randomBytes } from 'node:crypto';
+import { hash, randomBytes } from 'node:crypto';
 import type * as Inspector from 'node:inspector';
 import Module from 'node:module';
 import type * as Vm from 'node:vm';
@@ -7,10 +7,16 @@ import type * as Vm from 'node:vm';
 export type Variables = Readonly<Record<string, unknown>>;
 
 /** An import would fail in a runtime that lacks the module. */
-const load = (name: string): unknown => Module.createRequire(process.execPath)(`node:${name}`);
+export const load = (name: string): unknown => Module.createRequire(process.execPath)(`node:${name}`);
 
 /** A function may have a `toString` of its own. */
 export const sourceOf = (fn: unknown): string => Function.prototype.toString.call(fn);
+
+export const hashOf = (parts: unknown[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 12);
+export const textOf = (value: unknown): string => `${typeof value} ${String(value)}`;
+export const isNative = (fn: unknown): boolean =>
+  typeof fn === 'function' && /\[native code\]\s*\}$/.test(sourceOf(fn));
+export const isObject = (value: unknown): value is Variables => Object(value) === value;
 
 const slotName = 'dtp-cluster inspected function';
 const slot = `globalThis[Symbol.for('${slotName}')]`;
@@ -88,4 +94,22 @@ export function builtInNameOf(value: object): string | undefined {
     ]),
   );
   return builtIns.get(value);
+}
+
+/** The object, and the values of its properties. */
+export const membersOf = (value: unknown): unknown[] =>
+  isObject(value)
+    ? [value, ...Object.values(Object.getOwnPropertyDescriptors(value)).map((each) => each.value as unknown)]
+    : [];
+
+let acting: Set<unknown> | undefined;
+
+/** The parts of Node.js with which a function logs, checks or stops. */
+export function actingBuiltIns(): ReadonlySet<unknown> {
+  const modules = (): unknown[] => ['assert', 'assert/strict', 'child_process', 'fs', 'timers'].map(load);
+  return (acting ??= new Set(
+    [console, process, queueMicrotask, ...modules()]
+      .flatMap(membersOf)
+      .filter((each) => isObject(each) && !isEnvironment(each)),
+  ));
 }

@@ -34,12 +34,12 @@ function nameOf(key: AnyNode, isComputed: boolean): string | undefined {
 }
 
 /** Undefined for native and bound functions. */
-function parsed(source: string): AnyNode | undefined {
+export function parsed(source: string, rewrite: (tree: AnyNode) => AnyNode): AnyNode | undefined {
   const first = (node: AnyNode): AnyNode | undefined =>
     isFunction(node) || node.type === 'ClassExpression' ? node : childrenOf(node).map(first).find(Boolean);
   for (const text of [`(${source})`, `({${source}})`]) {
     try {
-      return first(normalFormOf(parse(text, { ecmaVersion: 'latest' })));
+      return first(rewrite(parse(text, { ecmaVersion: 'latest' })));
     } catch {
       // A method parses only within an object.
     }
@@ -70,9 +70,9 @@ export class Syntax {
   readonly #functions: (object | undefined)[] = [];
   #argument: object | undefined;
 
-  constructor(source: string, includesThrown: boolean) {
+  constructor(source: string, includesThrown: boolean, reduce = (tree: AnyNode): AnyNode => tree) {
     this.#includesThrown = includesThrown;
-    const root = (this.#root = parsed(source));
+    const root = (this.#root = parsed(source, (tree) => normalFormOf(reduce(tree))));
     this.ownName = (root as FunctionNode | undefined)?.id?.name;
     if (root === undefined) this.tokens.push(source);
     else this.#visit(root, new Map());

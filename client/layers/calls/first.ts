@@ -19,6 +19,7 @@ import { routerOf } from '../../router-of.ts';
 import { GetCall } from '../../transaction/single.ts';
 import { levelOfLookups, RangeFlag } from '../../wire/messages/range-messages.ts';
 import type { Handle } from '../handle.ts';
+import { checkValues, needsCheck } from '../../schemas/functions/reads.ts';
 
 const warned = new WeakSet<Index>();
 
@@ -69,5 +70,7 @@ async function holderOf(
   const entry = await get(lookup.from);
   const key = rowKeyIn(lookup.index, lookup.from, decodeOf(lookup.index.stateKey, entry.value));
   if (key === null) return undefined;
-  return rowOfEntry(router, lookup, lookup.from, { key, ...(await get(key)) }, {});
+  const stored = await get(key);
+  if (needsCheck(router, lookup.space)) await checkValues(router, [[lookup.space, stored.value]], options);
+  return rowOfEntry(router, lookup, lookup.from, { key, ...stored }, {});
 }

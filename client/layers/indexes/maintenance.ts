@@ -2,13 +2,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { globalEntryOf } from '../../formats/tenant-keys.ts';
-import { otherFormOf, type IndexEntry } from '../../keys/indexes.ts';
+import { otherFormOf, type IndexEntry, type TenantFamily } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { warnOfFunction } from '../../ranges/index-warnings.ts';
 import { routerOf } from '../../router-of.ts';
-import { knownTurn, takeTurn } from '../versions/turns.ts';
+import { asRefusal, knownTurn, takeTurn } from '../versions/turns.ts';
 import { BuildWait, withinAttempt } from '../../schemas/builds/wait.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { DtpError } from '../../wire/errors.ts';
@@ -23,6 +23,7 @@ import { markIfEmpty } from './first-write.ts';
 import { Inserts } from './inserts.ts';
 import { UnchangedEntries } from './unchanged-entries.ts';
 import { Claims, holderOf, requireFree } from './unique.ts';
+import { isStated, spotCheck } from '../../schemas/builds/spot-checks.ts';
 
 type ChangedRows = Map<EncodedKey, Key>;
 
@@ -76,6 +77,25 @@ export function awaitTurn(
   });
 }
 
+function* spotChecksFor(
+  db: Handle<unknown>,
+  space: SpaceDefinition,
+  key: Key,
+  record: SpaceRecord,
+): Generator<Promise<void>> {
+  if (record.migration !== null || record.version !== space.versioning?.version) return;
+  const family = space.tenant && (key[0] as TenantFamily);
+  for (const index of space.indexes) {
+    const check = spotCheck(
+      routerOf(db),
+      { space, index, family },
+      record.indexes.find(({ name }) => name === index.name)?.builds,
+    );
+    if (check !== undefined)
+      yield check.catch((error: unknown) => Promise.reject(asRefusal(error, space, record.version) as Error));
+  }
+}
+
 async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedRows): Promise<void> {
   const claims = new Claims();
   const inserts = new Inserts(routerOf(db), tx);
@@ -93,6 +113,8 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
         const record =
           knownTurn(routerOf(db), space, admission.claim) ?? (await awaitTurn(db, tx, space, admission.claim));
         tx.footprint.claims.addTurn(space.name, record.turn ?? 0);
+        if (record.indexes.some(({ builds }) => isStated(builds)))
+          for (const check of spotChecksFor(db, space, key, record)) await check;
       }
       const oversized: DtpError[] = [];
       const entries = entriesOf(space, row, value, indexes, oversized);

@@ -21,6 +21,7 @@ import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { publishStates } from '../tenants/records.ts';
 import { entriesPlan, removeStale, repairRows, staleAmong, type Job } from './passes.ts';
+import { requireSameFunctions } from '../../schemas/functions/recorded.ts';
 
 export interface Reindexed {
   /** The rows that were checked. */
@@ -172,6 +173,7 @@ async function claimOf(
   if (space.versioning === undefined) return undefined;
   const record = await readRecord(router, space.name, calls);
   requireCompatible(space, record);
+  requireSameFunctions(space, record);
   if (record.version === space.versioning.version && record.migration === null && drop.length === 0)
     return record.version;
   const message =

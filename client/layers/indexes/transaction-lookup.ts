@@ -40,6 +40,7 @@ import { validateLookup } from '../tenants/lookup-validation.ts';
 import { entriesOf } from './entries.ts';
 import { attemptsLeftMin } from './inserts.ts';
 import { awaitTurn, rowsChangedBy } from './maintenance.ts';
+import { checkValues, needsCheck } from '../../schemas/functions/reads.ts';
 
 type Found = [entry: EncodedKey, target: Target];
 type Pointer = [entry: EncodedKey, row: EncodedKey | null, version: Version];
@@ -137,6 +138,7 @@ export function lookUp(
       isDone: () => isDone,
       page: async (count) => {
         const found = await page(count);
+        if (needsCheck(router, lookup.space)) await checkValues(router, storedValuesOf(lookup, found));
         targets = new Map(found);
         const rows: (EncodedKey | number)[] = [];
         for (const [entry] of found) rows.push(entry, 0, 0);
@@ -188,4 +190,9 @@ async function pendingEntries(tx: Transaction, { space, index, from, to }: Looku
       .map((entry): Found => [entry, { key: row, version: 0, value }]);
   });
   return (await Promise.all(found)).flat();
+}
+
+/** The transaction's own changes have version 0. */
+function storedValuesOf({ space }: LookupDefinition, found: readonly Found[]): Parameters<typeof checkValues>[1] {
+  return found.filter(([, { version }]) => version > 0).map(([, { value }]) => [space, value]);
 }

@@ -15,15 +15,17 @@ import { announceBuild, warnOfOwnBuild } from './build-notices.ts';
 import { builtIndexes } from './built-indexes.ts';
 import { isRecorded, recordIfEmpty } from './first-record.ts';
 import { writerOf, type Admission } from './writer.ts';
+import { openFunctions, recordForWrite } from '../../schemas/functions/recorded.ts';
 
 const retryMs = 100;
 
 /** Undefined while `admit` is under way, so that the writes that wait for it stay in order. */
 export function knownAdmission(router: Router, space: SpaceDefinition): Admission | undefined {
   const { admission, admitting } = writerOf(router, space).admissionOf(space);
-  return admitting === undefined && admission?.claim === knownRecord(router, space.name)?.version
-    ? admission
-    : undefined;
+  const record = knownRecord(router, space.name);
+  if (admitting !== undefined || record === undefined || admission?.claim !== record.version) return undefined;
+  // A restore can take the functions out of the record, and leave its version.
+  return openFunctions(space, record).length === 0 ? admission : undefined;
 }
 
 /**
@@ -73,6 +75,7 @@ async function decide(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?
     if (refusal !== undefined && (await readRecord(router, space.name)).version > 0) return decide(db, space);
     if (refusal !== undefined) throw refusal;
   } else if (record.version < version) requireKept(space, record.indexes, record.version);
+  if (openFunctions(space, record).length > 0) await recordForWrite(router, space, record);
   warnOfOwnBuild(router, space, record);
   announceBuild(router, space, record);
   return {

@@ -3,7 +3,7 @@ import { pause } from '../../connection/retry.ts';
 import type { Router } from '../../connection/routing.ts';
 import type { RecordedIndex, SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import { hasBuild, inAllProcesses, statementOn } from '../../keys/identity/build.ts';
+import { hasTermsOf, hasBuild, inAllProcesses, statementOn } from '../../keys/identity/build.ts';
 import { isBuiltState, isOfOtherBuild, mayServe, type BuiltState } from '../../keys/index-states.ts';
 import type { Index } from '../../keys/indexes.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
@@ -34,8 +34,29 @@ const recordedOf = ({ indexes }: SpaceRecord, { name }: Index): RecordedIndex | 
 
 /** On this build, and those of the last two turns. */
 function statementOf(record: SpaceRecord, index: Index): string[] {
-  const { builds, former = [] } = recordedOf(record, index) as RecordedIndex;
-  return statementOn([index.build, ...builds, ...former]);
+  const recorded = recordedOf(record, index) as RecordedIndex;
+  const others = [...recorded.builds, ...(recorded.former ?? [])];
+  return statementOn([
+    index.build,
+    ...others.filter((each) => !isEdited(recorded, each) || hasTermsOf([index.build], each)),
+  ]);
+}
+
+const isEdited = (recorded: RecordedIndex | undefined, build: string): boolean =>
+  recorded?.hasStatement === true && !hasTermsOf(recorded.same, build);
+
+/** @throws DtpError `space-outdated` if `sameIndexes` may be left over from a statement on another function. */
+export function requireUnedited(space: SpaceDefinition, record: SpaceRecord, accepted: readonly string[]): void {
+  for (const index of record.version === space.versioning?.version ? space.indexes : []) {
+    if (!isEdited(recordedOf(record, index), index.build)) continue;
+    const name = `index-${index.source.stable.split('.')[1]}`;
+    if (accepted.includes(name)) continue;
+    const advice =
+      'Raise the version, or leave out sameIndexes. If every possible row keeps its values, ' +
+      `add { acceptFunctions: ['${name}'] } or --accept-function ${name}.`;
+    const problem = `the function of the index ${inspect(index.name)} was edited after the last use of sameIndexes`;
+    throw outdated(space, problem, advice, { index: index.name, function: name });
+  }
 }
 
 /** A higher version needs no turn for the indexes that it states to keep. */
@@ -76,6 +97,7 @@ class TurnChange {
     if (purpose === 'repair' || !hasTurn(space, record)) return true;
     if (purpose === 'write' || this.#indexes.length === 0) return false;
     const isUnstated = (index: Index): boolean =>
+      recordedOf(record, index)?.hasStatement !== true ||
       !statementOf(record, index).every((each) => hasBuild(recordedOf(record, index)?.same, each));
     if (record.isChangingTurn === true || (purpose === 'state' && this.#indexes.some(isUnstated))) return true;
     const states = await this.#states();
@@ -85,8 +107,9 @@ class TurnChange {
   async run(): Promise<SpaceRecord> {
     const before = this.record;
     const own = (recorded: RecordedIndex, index: Index): RecordedIndex => {
-      if (this.#purpose === 'repair') return { ...recorded, former: [] };
-      return withWriter(recorded, index.build, this.#purpose === 'state' ? statementOf(before, index) : []);
+      if (this.#purpose === 'repair') return { ...recorded, former: [], hasStatement: false };
+      if (this.#purpose !== 'state') return withWriter(recorded, index.build);
+      return withWriter({ ...recorded, hasStatement: true }, index.build, statementOf(before, index));
     };
     // The former build goes on working during the long comparison, and while its lookups stop trusting their copies of the states.
     await this.#compare();
@@ -202,7 +225,7 @@ async function changeTurn(db: Handle, space: SpaceDefinition, inForce: number, p
   }
 }
 
-function asRefusal(error: unknown, space: SpaceDefinition, inForce: number): unknown {
+export function asRefusal(error: unknown, space: SpaceDefinition, inForce: number): unknown {
   if (!(error instanceof DtpError)) return error;
   if (error.code === 'index-not-built')
     return new DtpError('space-outdated', error.message, { ...error.details, reason: 'claim', inForce });

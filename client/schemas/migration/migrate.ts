@@ -8,7 +8,7 @@ import { checkOptions, flagOf, invalid } from '../../options.ts';
 import { reportingProgress } from '../../partial-work.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { takeTurn } from '../../layers/versions/turns.ts';
+import { requireUnedited, takeTurn } from '../../layers/versions/turns.ts';
 import { requireCompatible } from '../compatibility.ts';
 import { readRecord } from '../records.ts';
 import { RowCheck } from './check-rows.ts';
@@ -16,11 +16,13 @@ import { Migration } from './migration.ts';
 import { isMigrated } from './states.ts';
 import { targetOf } from './target.ts';
 import type { Migrated, MigrateOptions } from './types.ts';
+import { recordForMigration, requireSameFunctions } from '../functions/recorded.ts';
 
 const optionNames: Record<keyof MigrateOptions, true> = {
   dryRun: true,
   dropFields: true,
   sameIndexes: true,
+  acceptFunctions: true,
   onProgress: true,
   timeoutMs: true,
   signal: true,
@@ -30,13 +32,15 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
   const defined = typeof given?.all === 'function' ? spaceOf(given.all()) : undefined;
   if (defined === undefined) throw invalid('space', 'a space', given);
   checkOptions(options, optionNames, 'the options of migrate');
-  const { dryRun, dropFields: named = [], sameIndexes, onProgress, ...calls } = options;
+  const { dryRun, dropFields: named = [], sameIndexes, acceptFunctions = [], onProgress, ...calls } = options;
   const isDryRun = flagOf('dryRun', dryRun);
   const purpose = flagOf('sameIndexes', sameIndexes) ? 'state' : 'confirm';
   if (onProgress !== undefined && typeof onProgress !== 'function')
     throw invalid('onProgress', 'a function', onProgress);
   if (!Array.isArray(named) || !named.every((field) => typeof field === 'string'))
     throw invalid('dropFields', 'an array of the names of fields', named);
+  if (!Array.isArray(acceptFunctions) || !acceptFunctions.every((name) => typeof name === 'string'))
+    throw invalid('acceptFunctions', 'an array of the names that errors have given', acceptFunctions);
   if (defined.versioning === undefined) {
     const message = `Space ${inspect(defined.name)} has no version. Give it { version: 1 }, or build its indexes with db.reindex.`;
     throw new DtpError('invalid-argument', message, { argument: 'space', space: defined.name });
@@ -44,7 +48,10 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
 
   const record = await readRecord(routerOf(db), defined.name, calls);
   requireCompatible(defined, record);
+  requireSameFunctions(defined, record, acceptFunctions);
+  if (purpose === 'state') requireUnedited(defined, record, acceptFunctions);
   if (!isDryRun && (await isMigrated(db, defined, record, calls))) {
+    await recordForMigration(routerOf(db), defined, record, acceptFunctions, calls);
     await takeTurn(db, defined, record.version, purpose, calls);
     return { version: record.version, rows: 0, rewritten: 0, built: [], dropped: [] };
   }
@@ -55,7 +62,13 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
     return new RowCheck(db, target.space, { calls, dropFields, afterPage }).run();
   }
   if (record.version === 0) await reserveNames(routerOf(db), defined, calls);
-  const migration = new Migration(db, target, { calls, dropFields, onProgress, sameIndexes: purpose === 'state' });
+  const migration = new Migration(db, target, {
+    calls,
+    dropFields,
+    onProgress,
+    acceptFunctions,
+    sameIndexes: purpose === 'state',
+  });
   const { counts } = migration;
   return reportingProgress(
     async () => {

@@ -62,11 +62,13 @@ import {
   type States,
 } from './states.ts';
 import { targetOf, type Target } from './target.ts';
+import { recordForMigration } from '../functions/recorded.ts';
 
 export interface MigrationOptions {
   readonly calls: OperationOptions;
   readonly dropFields: readonly string[];
   readonly sameIndexes: boolean;
+  readonly acceptFunctions: readonly string[];
   readonly onProgress: ((progress: MigrateProgress) => void) | undefined;
 }
 
@@ -144,6 +146,7 @@ export class Migration {
     const progress = await this.#readProgress();
     const record = await readRecord(this.#router, this.#space.name, this.#options.calls);
     requireCompatible(this.#space, record);
+    if (record.version === this.#version) await this.#recordFunctions(record);
     if (record.version < this.#version) await this.#putIntoForce(record, progress);
     else if (progress?.phase === 'done') await this.#end();
     else if (progress === undefined && (await isMigrated(this.#db, this.#space, record, this.#options.calls)))
@@ -153,6 +156,10 @@ export class Migration {
     else if (progress.phase === 'cleaning') await this.#clean(progress);
     else await this.#drop(progress);
     return false;
+  }
+
+  #recordFunctions(record: SpaceRecord): Promise<void> {
+    return recordForMigration(this.#router, this.#space, record, this.#options.acceptFunctions, this.#options.calls);
   }
 
   /** A restore gives the entries other versions, so the passes start over after one. */
@@ -191,6 +198,8 @@ export class Migration {
     if (built === undefined) return;
     const next = inForce(space, record, statusAtStart, built, sameIndexes);
     if (begun === undefined) await requireDeployedBuild(this.#router, space, record, next);
+    // Only after the check, so that a function that fails it can be replaced.
+    await this.#recordFunctions(record);
     const dropped = await removedIndexes(this.#db, space, calls);
     const mayBeTrusted = await this.#commit(record.version, async (tx) => {
       const [stored, states] = await Promise.all([tx.get<Progress | undefined>(this.#key), statesIn(tx, space.name)]);

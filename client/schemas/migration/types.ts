@@ -10,10 +10,15 @@ export interface MigrateOptions extends OperationOptions {
   dropFields?: readonly string[] | undefined;
   /**
    * States that this build has the same index functions as the last two that have written the space, so that they write together
-   * without comparisons. The statement is recorded if this build agrees with all present rows. If processes differ in a cache or
-   * in unreadable parts, it covers all of them, and an edited constant is noticed only in a higher version. Default: false.
+   * without turns. The statement is recorded if this build agrees with all present rows. If processes differ in a cache or
+   * in unreadable parts, it covers all of them. Default: false.
    */
   sameIndexes?: boolean | undefined;
+  /**
+   * Confirms that the stored data is right for functions that differ from the recorded ones. The error that refuses a function gives
+   * its name, which changes with each edit. Default: none.
+   */
+  acceptFunctions?: readonly string[] | undefined;
   /** Called after each step, and once a second during the check that comes first. By default nothing is reported. */
   onProgress?: ((progress: MigrateProgress) => void) | undefined;
 }

@@ -18,7 +18,7 @@ export const spaceMessages = {
   spaceWanted: message(280, request, space),
   /**
    * Replaces the record if its version is `seen`, and fails with `conflict` otherwise. Nil keeps it. The answer is sent once
-   * the nodes enforce the record.
+   * the nodes enforce the record. With the extension `onlyNewFunctions`, it only adds the `functions` of versions that have none.
    */
   setSpace: message(281, request, space, ['seen', uint], ['record', value]),
   /** While a restore has closed the cluster: the spaces from `from` and below `to` have exactly these records. */

@@ -144,6 +144,21 @@ export function withHelper(
   return { ...program, ticket: defineTicket(program.shape, programs, true, define, functions) };
 }
 
+/** The last program, with another function under the number of an earlier one or its own. */
+export function withFunction(
+  programs: readonly Program[],
+  inTenants: boolean,
+  version: number,
+  convert: (row: Row) => Row,
+): Program {
+  const program = programs.at(-1) as Program;
+  const steps = programs.map((each) => (each.version === version ? { ...each, convert } : each));
+  return {
+    ...program,
+    ticket: defineTicket(program.shape, steps, true, (inTenants ? tenant('org').space : space) as typeof space),
+  };
+}
+
 const last = (programs: readonly Program[]): Shape => (programs.at(-1) as Program).shape;
 
 type Step = Omit<Program, 'ticket' | 'counter'>;

@@ -175,7 +175,6 @@ describe.each([
   const boundAlias = (aliases) => ((table, mail) => table[mail] ?? mail).bind(null, aliases);
 
   it.each([
-    ['cached', false, cachedAlias],
     ['cached', true, cachedAlias],
     ['bound', false, boundAlias],
     ['bound', true, boundAlias],
@@ -193,6 +192,45 @@ describe.each([
         await expect(set(db, v1, 'robert')).rejects.toMatchObject(outdated());
       }),
   );
+
+  it('refuses an edited table beside a cache, although a statement covers all processes', () =>
+    run(async ({ db }) => {
+      await set(db, define(cachedAlias({ bob: 'robert' }, {})), 'ann');
+      await db.migrate(define(cachedAlias({ bob: 'robert' }, { a: 'a' })), { sameIndexes: true });
+      const [edited, higher] = [1, 2].map((version) => define(cachedAlias({ bob: 'bobby' }, {}), version));
+      for (const each of [edited, higher]) await expect(set(db, each, 'bob')).rejects.toMatchObject(outdated());
+      await expect(count(db, edited, 'ann')).rejects.toMatchObject(notBuilt);
+      await expect(db.migrate(edited, { sameIndexes: true })).rejects.toMatchObject(outdated());
+    }));
+
+  it('refuses an unreadable edit that a row shows, although a statement covers all processes', () =>
+    run(async ({ db }) => {
+      await db.migrate(define(boundAlias({ bob: 'robert' })), { sameIndexes: true });
+      await set(db, define(boundAlias({ bob: 'robert' })), 'bob');
+      const edited = define(boundAlias({ bob: 'bobby' }));
+      await expect(set(db, edited, 'bobby')).rejects.toMatchObject(outdated());
+      await expect(count(db, edited, 'bobby')).rejects.toMatchObject(notBuilt);
+      await expect(db.transaction((tx) => count(tx, edited, 'bobby'))).rejects.toMatchObject(notBuilt);
+    }));
+
+  it('extends a statement to an edit only by its name, and notices later that it was wrong', () =>
+    run(async ({ db, sleep }) => {
+      const [old, edited] = [define(plain), define(withoutTag)];
+      await db.migrate(old, { sameIndexes: true });
+      await set(db, edited, 'ann');
+      await db.migrate(old, { sameIndexes: true });
+      const { details } = await db.migrate(edited, { sameIndexes: true }).catch((error) => error);
+      const options = { sameIndexes: true, acceptFunctions: [details.function] };
+      await db.migrate(edited, options);
+      await expect(db.migrate(define(onlyUntagged), options)).rejects.toMatchObject(outdated({ index: 'mail' }));
+
+      await set(db, old, 'bob+shop');
+      for (let i = 0; i < 2; i++, await sleep(10_000)) await count(db, edited, 'ann');
+      await expect(count(db, edited, 'bob')).rejects.toMatchObject(notBuilt);
+      await expect(set(db, edited, 'bob')).rejects.toMatchObject(outdated());
+      await db.delete(at(old)('bob+shop'));
+      await set(db, edited, 'bob');
+    }));
 
   it('notices a changed table after a statement on processes that do not differ', () =>
     run(async ({ db }) => {

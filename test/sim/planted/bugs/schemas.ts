@@ -151,6 +151,11 @@ export const schemaBugs: readonly PlantedBug[] = [
     find: "typeof $state === 'boolean'",
     replace: 'false',
   }),
+  inModel('other-function-accepted', 'Two migration functions can share a version number.', {
+    module: 'client/schemas/functions/recorded.ts',
+    find: "$found.includes('same')",
+    replace: 'true',
+  }),
   inModel('records-not-restored', 'A restore brings back the rows, but not the version in force.', {
     module: 'client/backup/restore/cluster.ts',
     find: 'restoreSpaceRecords($cluster, $contents.spaceRecords)',

@@ -1,0 +1,170 @@
+/** Finds what a function does beside computing its result: what it writes, and the statements that only count, log or throw. */
+import type { AnyNode, BlockStatement, CallExpression, VariableDeclarator } from 'acorn';
+import { childrenOf, isFunction, mapped, namesIn } from './normal-form.ts';
+
+/** A variable, and the names of the properties after it up to the first computed one. */
+export interface Place {
+  readonly name: string;
+  readonly path: readonly string[];
+}
+
+type Locals = ReadonlySet<string>;
+
+const writingMethods = /^(?:set|add|push|unshift|splice|delete|clear|pop|shift|fill|sort|reverse)$/;
+const writingFunctions = /^(?:Object|Reflect)\.(?:assign|set|definePropert\w+)$/;
+const loggingMethods = /^(?:log|trace|debug|info|warn|error|write|send|emit)$/;
+
+function placeOf(node: AnyNode): Place & { isComputed?: boolean } {
+  if (node.type === 'ChainExpression') return placeOf(node.expression);
+  if (node.type !== 'MemberExpression') return { name: node.type === 'Identifier' ? node.name : '', path: [] };
+  const outer = placeOf(node.object);
+  if (outer.isComputed === true || node.computed || !('name' in node.property)) return { ...outer, isComputed: true };
+  return { ...outer, path: [...outer.path, node.property.name] };
+}
+
+const methodOf = ({ callee }: CallExpression): string =>
+  callee.type === 'MemberExpression' && !callee.computed && 'name' in callee.property ? callee.property.name : '';
+
+function declaredIn(node: AnyNode): string[] {
+  if (isFunction(node)) return namesIn(node.id);
+  const own = node.type === 'VariableDeclarator' ? node.id : node.type === 'CatchClause' ? node.param : null;
+  return [...namesIn(own), ...childrenOf(node).flatMap(declaredIn)];
+}
+
+const localsIn = (node: AnyNode, outer: Locals): Locals =>
+  isFunction(node) ? new Set([...outer, ...node.params.flatMap(namesIn), ...declaredIn(node.body)]) : outer;
+
+function targetOf(node: AnyNode): AnyNode | undefined {
+  if (node.type === 'AssignmentExpression') return node.left;
+  if (node.type === 'UpdateExpression' || (node.type === 'UnaryExpression' && node.operator === 'delete'))
+    return node.argument;
+  if (node.type !== 'CallExpression' || node.callee.type !== 'MemberExpression') return undefined;
+  if (writingFunctions.test(`${placeOf(node.callee).name}.${methodOf(node)}`)) return node.arguments[0];
+  return writingMethods.test(methodOf(node)) ? node.callee.object : undefined;
+}
+
+const isNew = (node?: AnyNode | null): boolean => /^(?:Array|Object|New)Expression$/.test(node?.type ?? '');
+
+/** For a tree as the parser gives it. */
+export class Effects {
+  /** The outer variables and their properties that it assigns or fills. */
+  readonly written: Place[] = [];
+  /** The outer variables that it hands on, so that other code can write them. */
+  readonly shared: Place[] = [];
+  /** The local variables through which it writes an object that may be older than the call. */
+  readonly aliases = new Set<string>();
+  readonly firstParameter: readonly string[];
+  /** The names that it reads from local values, and the literals that it compares. */
+  readonly fields = new Set<string>();
+  readonly compared = new Set<unknown>();
+  throws = 0;
+  readonly #fresh = new Set<string>();
+
+  constructor(root: AnyNode) {
+    this.firstParameter = isFunction(root) ? namesIn(root.params[0]) : [];
+    this.#visit(root, root, new Set(['']));
+  }
+
+  #visit(node: AnyNode, parent: AnyNode, outer: Locals): void {
+    const [locals, target] = [localsIn(node, outer), targetOf(node)];
+    if (node.type === 'VariableDeclarator' && node.id.type === 'Identifier' && isNew(node.init))
+      this.#fresh.add(node.id.name);
+    if (target !== undefined && !isNew(target)) this.#write(target, locals, node.type === 'CallExpression');
+    if (node.type === 'ThrowStatement') this.throws++;
+    const isCompared =
+      parent.type === 'SwitchCase' || (parent.type === 'BinaryExpression' && /[=<>]/.test(parent.operator));
+    if (node.type === 'Literal' && isCompared) this.compared.add(node.value);
+    if (node.type === 'Property' && parent.type === 'ObjectPattern') this.#field(node.key, node.computed);
+    if (node.type === 'Identifier' || node.type === 'MemberExpression') this.#read(node, parent, locals);
+    for (const child of childrenOf(node)) if (!isName(child, node)) this.#visit(child, node, locals);
+  }
+
+  #write(target: AnyNode, locals: Locals, isCall: boolean): void {
+    const place = placeOf(target);
+    if (target.type.endsWith('Pattern')) this.written.push(...namesIn(target).map((name) => ({ name, path: [] })));
+    else if (!locals.has(place.name)) this.written.push(place);
+    else if ((isCall || target.type !== 'Identifier') && !this.#fresh.has(place.name)) this.aliases.add(place.name);
+  }
+
+  #read(node: AnyNode, parent: AnyNode, locals: Locals): void {
+    if (parent.type === 'CallExpression' && parent.callee === node) return;
+    if (parent.type === 'AssignmentExpression' && parent.operator === '=' && parent.left === node) return;
+    const place = placeOf(node);
+    if (locals.has(place.name) && node.type === 'MemberExpression') this.#field(node.property, node.computed);
+    if (!locals.has(place.name) && place.isComputed !== true && !/Member|Binary/.test(parent.type))
+      this.shared.push(place);
+  }
+
+  #field(key: AnyNode, isComputed: boolean): void {
+    if (key.type === 'Identifier' && !isComputed) this.fields.add(key.name);
+    if (key.type === 'Literal' && typeof key.value === 'string') this.fields.add(key.value);
+  }
+}
+
+function isName(child: AnyNode, parent: AnyNode): boolean {
+  if (parent.type === 'MemberExpression') return !parent.computed && child === parent.property;
+  return parent.type === 'Property' && !parent.computed && child === parent.key && child !== parent.value;
+}
+
+/** Whether the value may contain an object of the caller, which a called function could change. */
+function holdsLocal(node: AnyNode, locals: Locals): boolean {
+  if (node.type === 'Identifier') return locals.has(node.name);
+  if (/Template|Binary|Unary/.test(node.type)) return false;
+  return childrenOf(node).some((child) => !isName(child, node) && holdsLocal(child, locals));
+}
+
+function keepsLocals(node: AnyNode, locals: Locals): boolean {
+  const target = targetOf(node);
+  if (target !== undefined && locals.has(placeOf(target).name)) return false;
+  return childrenOf(node).every((each) => keepsLocals(each, locals));
+}
+
+/** For a statement, or an expression whose value is unused: whether it leaves all local values as they are. */
+function isSideEffect(node: AnyNode, locals: Locals, helpersWrite: boolean): boolean {
+  const all = (nodes: AnyNode[]): boolean => nodes.every((each) => isSideEffect(each, locals, helpersWrite));
+  if (node.type === 'ThrowStatement') return true;
+  if (/^(?:Expression|Block|Empty)Statement$|^(?:Sequence|Chain)Expression$/.test(node.type))
+    return all(childrenOf(node));
+  const test = node.type === 'LogicalExpression' ? node.left : 'test' in node ? node.test : undefined;
+  if (test !== undefined)
+    return (test === null || keepsLocals(test, locals)) && all(childrenOf(node).filter((each) => each !== test));
+  if (targetOf(node) !== undefined) return keepsLocals(node, locals);
+  if (node.type !== 'CallExpression' || holdsLocal(node.callee, locals) || !keepsLocals(node, locals)) return false;
+  return (
+    !helpersWrite || loggingMethods.test(methodOf(node)) || !node.arguments.some((each) => holdsLocal(each, locals))
+  );
+}
+
+const mentions = (node: AnyNode, name: string): number =>
+  childrenOf(node).reduce(
+    (sum, each) => sum + (isName(each, node) ? 0 : mentions(each, name)),
+    Number(node.type === 'Identifier' && node.name === name),
+  );
+
+/** Removes the variables that only side effects have used. */
+function withoutUnused(block: BlockStatement, locals: Locals): BlockStatement {
+  const isUsed = (each: VariableDeclarator): boolean =>
+    each.id.type !== 'Identifier' || mentions(block, each.id.name) > 1 || !keepsLocals(each, locals);
+  const body = block.body.map((each) =>
+    each.type === 'VariableDeclaration' && each.kind !== 'var' && !each.declarations.every(isUsed)
+      ? { ...each, declarations: each.declarations.filter(isUsed) }
+      : each,
+  );
+  return body.every((each, i) => each === block.body[i]) ? block : withoutUnused({ ...block, body }, locals);
+}
+
+/**
+ * `helpersWrite`: a called function may change its arguments.
+ * A function can also pass a part of its result through an outer variable, so equal trees do not prove equal results.
+ */
+export function withoutSideEffects(node: AnyNode, helpersWrite: boolean, outer: Locals = new Set([''])): AnyNode {
+  // A throw in there selects another result.
+  if (node.type === 'TryStatement') return node;
+  const locals = localsIn(node, outer);
+  const isKept = (each: AnyNode): boolean => !isSideEffect(each, locals, helpersWrite);
+  const rest = mapped(node, (child) => withoutSideEffects(child, helpersWrite, locals));
+  if (rest.type === 'BlockStatement') return withoutUnused({ ...rest, body: rest.body.filter(isKept) }, locals);
+  if (rest.type !== 'SequenceExpression') return rest;
+  const expressions = rest.expressions.filter((each, i, all) => i === all.length - 1 || isKept(each));
+  return expressions.length === 1 ? (expressions[0] as AnyNode) : { ...rest, expressions };
+}
