@@ -67,6 +67,19 @@ it('neither a start, a handover nor the end of an outage displaces a live owner'
   expect((await settle(rival.raw.backupStatus()))[0].lagMs / 10_000).toBeCloseTo(8.5, 0);
 });
 
+it('a copy that lacks stored changes does not continue the series of its closed original', async () => {
+  const site = await production();
+  const { world, owner, settle, values } = site;
+  await world.runFor(2_000);
+  const copy = new Machine(site, 'copy');
+  copy.host.disk.restore(owner.host.disk.image());
+  await settle(owner.db.set('a', 2));
+  await owner.close();
+  await expect(settle((await copy.boot()).open())).rejects.toMatchObject({ reason: 'not-owner' });
+  await world.runFor(5_000);
+  expect(await values()).toEqual([2]);
+});
+
 it('only the own directory opens while the store is down', async () => {
   const { world, store, owner, boot, settle, values, isBehind } = await production();
   await owner.close();

@@ -35,6 +35,22 @@ describe('a transaction', () => {
     expect(await cluster.world.settle(db.entry(['session', 1]))).toBeUndefined();
   });
 
+  it('validates a row that it read from the cache', async () => {
+    const cluster = new FakeCluster();
+    const [db, other] = [await cluster.connect(), await cluster.connect()];
+    const seen: unknown[] = [];
+    const copy = () => cluster.world.settle(db.transaction(async (tx) => {
+      seen.push(await tx.get('rate'));
+      tx.set('copy', seen.at(-1));
+    }));
+    await cluster.world.settle(db.set('rate', 1));
+    await copy();
+    await cluster.world.settle(other.set('rate', 2));
+    await copy();
+    expect(seen).toEqual([1, 1, 2]);
+    expect(await cluster.world.settle(db.get('copy'))).toBe(2);
+  });
+
   it('goes to the coordinator of its home with all keys sorted by partition and key', async () => {
     const cluster = new FakeCluster(5, 3);
     const db = await cluster.connect();

@@ -67,6 +67,20 @@ it.each(['before', 'after'])('a replica does not hide a write that it missed %s 
   }),
 );
 
+it('a replica that misses every commit keeps the bound between its repairs', () =>
+  simulate({}, async (simulation) => {
+    const { db, cluster, sleep } = simulation;
+    cluster.partition(['n3'], ['n1', 'c1']);
+    cluster.partition(['c1'], ['n2']);
+    const near = await besideN3(simulation);
+    await warmUp(near, simulation);
+    for (let n = 0; n < 20; n++) {
+      await db.set('key', n);
+      await sleep(210);
+      expect(await near.get('key', { staleMs: 200 })).toBe(n);
+    }
+  }));
+
 it('an answer that was delayed on its way is as old as its request', () =>
   simulate({}, async (simulation) => {
     const { db, cluster, sleep, now } = simulation;

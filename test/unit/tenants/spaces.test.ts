@@ -97,6 +97,22 @@ describe('a space in tenants', () => {
       expect(await globalEntries(db)).toBe(2);
     }));
 
+  it.each([
+    ['drops', {}],
+    ['changes', { status: (t) => t.status.toUpperCase() }],
+  ])('answers a lookup completely or rejects it, while a migration %s its index', (_what, by) =>
+    run(async ({ db, cluster, sleep }) => {
+      await db.setMany(upTo(3).map((n) => [ticket.in('a')(n), open]));
+      const reader = await cluster.connect();
+      cluster.slow(['c1'], 100);
+      const answers = new Set();
+      const migration = db.migrate(tenant('org').space('ticket', Ticket, { version: 2, by }));
+      do answers.add(await reader.count(ticket.in('a').by.status.equals('open')).catch(({ code }) => code));
+      while (!(await Promise.race([migration, sleep(100)])));
+      expect([...answers]).toEqual([3, 'index-not-built']);
+    }),
+  );
+
   it('is migrated across tenants, after which nodes refuse other writers', () =>
     run(async ({ db }) => {
       for (const id of ['a', 'b']) await db.set(ticket.in(id)(1), open);
