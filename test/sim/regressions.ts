@@ -33,4 +33,5 @@ export const regressions: readonly Regression[] = [
   { seed: 910383, heals: true, story: 'With a short replaceAfterMs, each timely heartbeat postponed the evacuation of a pausing node.' },
   { seed: 351980200, story: 'After a restart, the bound on the versions of a leaf left out the row of the view.' },
   { seed: 351980225, story: 'Prepares that had waited for a checkpoint read their cold rows in one turn.' },
+  { seed: 5, workload: 'sagas', story: 'An abort listed the leases with the default timeout instead of that of its transaction.' },
 ];

@@ -11,6 +11,7 @@ import { shortened } from '../queue/error-text.ts';
 import { isOldSerial } from '../queue/rows/ids.ts';
 import { Locator } from '../queue/rows/locate.ts';
 import { putInLane } from '../queue/rows/place.ts';
+import { beside } from '../queue/rows/settings.ts';
 import { checkName } from '../queue/queue.ts';
 import { checkSaga, queueOf, sagaKeys, stateKey, type SagaOutline, type SagaState } from './state.ts';
 
@@ -38,7 +39,9 @@ function edit(
     const state = await within.get<SagaState | undefined>(key);
     const changed = state && (await change(within, name, state));
     if (changed === undefined) return false;
-    const leases = await db.list(sagaKeys(name).control('lease'), { keysOnly: true }).toArray();
+    const leases = await beside(within, (options) =>
+      db.list(sagaKeys(name).control('lease'), { ...options, keysOnly: true }).toArray(),
+    );
     if (leases.some((lease) => isOldSerial(lease.key[2] as string))) {
       const message = `Saga ${name} has workers of 0.3.0, which cannot abort or skip.`;
       throw new DtpError('not-supported', message, { advice: 'Upgrade or stop those workers first.' });

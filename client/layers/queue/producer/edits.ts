@@ -7,7 +7,7 @@ import { limits } from '../../../wire/limits.ts';
 import type { Handle } from '../../handle.ts';
 import { put } from '../rows/place.ts';
 import { timeOf, type Address, type Envelope, type QueueKeys } from '../rows/rows.ts';
-import { registerOutside } from '../rows/settings.ts';
+import { beside, registerOutside } from '../rows/settings.ts';
 
 interface Edit<R> {
   /** Reads ahead, together with the other edits, so that they share their round trips. */
@@ -87,6 +87,6 @@ export class Edits {
     }
     this.strays.clear();
     for (const { keys, id } of untracked.values())
-      await this.#db.transaction((other) => other.max(keys.untracked(), timeOf(id)), { signal: tx.attempt().signal });
+      await beside(tx, (options) => this.#db.transaction((other) => other.max(keys.untracked(), timeOf(id)), options));
   }
 }

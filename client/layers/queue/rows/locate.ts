@@ -9,6 +9,7 @@ import { homeOf, homesOf, isGeneratedId, isOldSerial } from './ids.ts';
 import { addressOf, emptyHead, idOf, isPlace, timeOf } from './rows.ts';
 import type { Address, Envelope, LaneHead, Place, QueueKeys } from './rows.ts';
 import { withHistory } from './scan.ts';
+import { deadlineOf } from './settings.ts';
 
 export interface Located extends VersionedValue<Envelope> {
   readonly address: Address;
@@ -49,13 +50,14 @@ export class Locator {
   /** `hint` is where this transaction has stored the message. */
   async find(tx: Transaction, hint?: Address): Promise<Located | undefined> {
     const key = this.#keys.usedId(this.#id);
-    const [row, home] = await Promise.all([tx.entry<Address | true>(key), hint ?? (this.#home ??= this.#findHome())]);
+    const [row, home] = await Promise.all([tx.entry<Address | true>(key), hint ?? (this.#home ??= this.#findHome(tx))]);
     if (row?.expiresAt !== undefined) return undefined;
     const found = await this.#read(tx, row === undefined || row.value === true ? home : row.value);
     if (found !== undefined) return found;
-    if (row === undefined && !(await this.#mayBeUntracked())) return undefined;
+    if (row === undefined && !(await this.#mayBeUntracked(tx))) return undefined;
     // A job that has moved between the two reads needs no scan.
-    if (row !== undefined && (await this.#db.entry(key))?.version !== row.version) throw this.#moved(tx);
+    if (row !== undefined && (await this.#db.entry(key, deadlineOf(tx)))?.version !== row.version)
+      throw this.#moved(tx);
     return (await this.#read(tx, 'dead')) ?? this.#search(tx);
   }
 
@@ -65,18 +67,20 @@ export class Locator {
     return entry !== undefined && idOf(entry.value) === this.#id ? { ...entry, address } : undefined;
   }
 
-  async #findHome(): Promise<Place | undefined> {
+  async #findHome(tx: Transaction): Promise<Place | undefined> {
     const homes = isGeneratedId(this.#id) ? homesOf(this.#id) : [];
     if (homes.length <= 1) return homes[0];
-    const entries = await Promise.all(homes.map((home) => this.#db.entry(this.#keys.message(home, home.position))));
+    const entries = await Promise.all(
+      homes.map((home) => this.#db.entry(this.#keys.message(home, home.position), deadlineOf(tx))),
+    );
     return homes.find((_home, i) => entries[i] !== undefined);
   }
 
-  async #mayBeUntracked(): Promise<boolean> {
+  async #mayBeUntracked(tx: Transaction): Promise<boolean> {
     if (!isGeneratedId(this.#id)) return isOldSerial(this.#id);
     const [{ sharedAtMs = Infinity } = emptyHead, untrackedAtMs = 0] = await Promise.all([
-      this.#db.get<LaneHead | undefined>(this.#keys.head(homeOf(this.#id))),
-      this.#db.get<number | undefined>(this.#keys.untracked()),
+      this.#db.get<LaneHead | undefined>(this.#keys.head(homeOf(this.#id)), deadlineOf(tx)),
+      this.#db.get<number | undefined>(this.#keys.untracked(), deadlineOf(tx)),
     ]);
     return timeOf(this.#id) <= Math.max(sharedAtMs + skewMsMax, untrackedAtMs);
   }

@@ -48,13 +48,16 @@ export async function registerUse(tx: Transaction, keys: QueueKeys, use: Use | u
   return registered.get(name);
 }
 
+/** For a separate call that `tx` waits for. The deadline of `tx` comes first, so its caller never gets this call's unknown outcome. */
+export const deadlineOf = (tx: Transaction): OperationOptions => ({
+  timeoutMs: Math.min(limits.deadlineMsMax, Math.ceil(tx.attempt().remainingMs) + 1_000),
+});
+
 /** Makes calls that belong to the attempt, but commit by themselves. */
 export async function beside<R>(tx: Transaction, calls: (options: OperationOptions) => Promise<R>): Promise<R> {
   const attempt = tx.attempt();
-  // The attempt's own deadline comes first, so that its caller never gets this transaction's unknown outcome.
-  const timeoutMs = Math.min(limits.deadlineMsMax, Math.ceil(attempt.remainingMs) + 1_000);
   try {
-    return await calls({ signal: attempt.signal, timeoutMs });
+    return await calls({ signal: attempt.signal, ...deadlineOf(tx) });
   } catch (error) {
     if (error instanceof DtpError && !error.definite) attempt.retry(error);
     throw error;
