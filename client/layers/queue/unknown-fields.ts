@@ -1,6 +1,6 @@
 /** During a deployment, a worker's schema can remove a field that a newer sender has stored. The work would be done without it. */
 import type { Router } from '../../connection/routing.ts';
-import { droppedFields, pathText } from '../../keys/field-paths.ts';
+import { droppedFields, pathText, type FieldPath } from '../../keys/field-paths.ts';
 import { invalid } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { decodeValue } from '../../wire/values/values.ts';
@@ -21,9 +21,9 @@ interface Reading {
   readonly output: unknown;
 }
 
-const warningsMax = 100;
-/** The names of the fields that were reported, by definition. */
-const reported = new WeakMap<object, Set<unknown>>();
+const warningsMax = 10;
+/** By definition, the names of the fields in each warning. */
+const reported = new WeakMap<object, Set<unknown>[]>();
 
 export function unknownFieldsOf({ unknownFields }: UnknownFieldOptions): UnknownFieldOptions {
   if (unknownFields === undefined) return {};
@@ -39,17 +39,28 @@ export function checkFields(
 ): void {
   if (definition.unknownFields === 'drop') return;
   // Decoded again, because a schema may change its argument.
-  for (const path of droppedFields(decodeValue(stored), output)) {
-    const problem = `This worker's schema removes the field ${shortened(pathText(path), 200)} from ${subject}.`;
-    if (definition.unknownFields === 'refuse') {
-      const details = { source: 'stored', path, issues: [] };
-      throw new DtpError('value-invalid', `${problem} Start a worker whose schema has the field.`, details);
-    }
-    const names = reported.get(definition) ?? new Set();
-    if (names.has(path.at(-1)) || names.size >= warningsMax) continue;
-    reported.set(definition, names.add(path.at(-1)));
-    router.environment.warn?.(
-      `${problem} Give the definition unknownFields: 'refuse' to wait for a worker that knows the field, or 'drop' if it is not needed.`,
+  const paths = droppedFields(decodeValue(stored), output);
+  if (paths.length === 0) return;
+  if (definition.unknownFields === 'refuse') {
+    const details = { source: 'stored', path: paths[0], issues: [] };
+    throw new DtpError(
+      'value-invalid',
+      `${problemOf(paths, subject)} Start a worker whose schema has the field.`,
+      details,
     );
   }
+  const earlier = reported.get(definition) ?? [];
+  if (earlier.length >= warningsMax) return;
+  const fresh = paths.filter((path) => !earlier.some((names) => names.has(path.at(-1))));
+  if (fresh.length === 0) return;
+  reported.set(definition, [...earlier, new Set(fresh.map((path) => path.at(-1)))]);
+  router.environment.warn?.(
+    `${problemOf(fresh, subject)} Give the definition unknownFields: 'refuse' to wait for a worker that knows the field, ` +
+      "or 'drop' if it is not needed.",
+  );
+}
+
+function problemOf(paths: readonly FieldPath[], subject: string): string {
+  const names = [...new Map(paths.map((path) => [path.at(-1), path])).values()].map(pathText);
+  return `This worker's schema removes the field${names.length > 1 ? 's' : ''} ${shortened(names.join(', '), 500)} from ${subject}.`;
 }

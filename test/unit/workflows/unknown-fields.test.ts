@@ -66,6 +66,14 @@ describe.each([
   );
 });
 
+it('names all the fields of a wide message in one warning', () =>
+  withRun(async ({ db }) => {
+    const warnings = warningsOf(db);
+    for (const cents of [1, 2]) await db.enqueue(queue('q'), { cents, a: 1, b: 2, c: 3 });
+    await db.work(queue('q', line), () => {}).idle();
+    expect(warnings).toEqual([expect.stringContaining('removes the fields a, b, c from')]);
+  }));
+
 it('refuses another value of the option', () => {
   expect(() => queue('q', older, { unknownFields: 'keep' })).toThrow('refuse or drop');
 });
