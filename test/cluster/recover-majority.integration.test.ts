@@ -61,7 +61,10 @@ it('recovers from one killed node of three, and the former nodes do no harm', as
   expect([report.code, reportOf(report)]).toMatchObject([64, { missing: ['n2', 'n3'], partitions: { minority: 16 } }]);
   expect(readdirSync(cluster.dataDirectory)).toEqual(['n1']);
   const done = await cluster.dtp('recover-majority', '--accept-loss');
-  expect(done).toMatchObject({ code: 0, stdout: expect.stringMatching(/What may be lost:[^]*Recovered: n1, n2, n3/) });
+  expect(done).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/What may be lost:[^]*Runs and sagas[^]*Recovered: n1, n2, n3/),
+  });
   const kept = readdirSync(at('n1')).find((name) => name.startsWith('replaced-'));
   expect(readFileSync(at('n1', kept, 'data', 'data.mdb')).equals(table)).toBe(true);
 

@@ -99,7 +99,11 @@ export function describeLoss({ cluster, missing, survivors, unusable, partitions
   for (const [kind, risk] of Object.entries(risks) as [keyof Coverage, string][])
     if (partitions[kind] > 0) lines.push(`  ${partitions[kind]} of ${total} partitions: ${risk}.`);
   if (partitions.complete < total)
-    lines.push('  A transaction may be kept in part, and recent changes of users and roles may be undone.');
+    lines.push(
+      '  A transaction may be kept in part, and recent changes of users and roles may be undone.',
+      '  Jobs may run again. Runs and sagas may forget steps, which a compensation then neither undoes nor names.',
+      '  Let them catch up before you cancel or abort one.',
+    );
   if (inDoubt.length > 0)
     lines.push('', `Transactions whose outcome no survivor knows (${inDoubt.length}; see --in-doubt):`);
   for (const { transaction, keys, outcome } of inDoubt.slice(0, inDoubtShownMax)) {
