@@ -222,9 +222,9 @@ export class Activation {
     const ready = open.filter((step) => step.fn !== undefined && !this.#running.has(step) && waits.msUntil(step) <= 0);
     const announcement = this.#announce(ready);
     if (announcement !== undefined) return announcement;
-    for (const step of ready) this.#start(step);
+    const action = waits.next(open.filter(({ fn }) => fn === undefined));
+    if (action?.precedesSteps !== true) for (const step of ready) this.#start(step);
     const idle = open.filter((step) => !this.#running.has(step));
-    const action = waits.next(idle);
     const fresh = idle.filter(
       (step) => (step.fn ?? step.child ?? log.run.open[step.label]) === undefined && step !== action?.step,
     );

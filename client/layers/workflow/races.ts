@@ -1,72 +1,73 @@
 /**
- * Notices a signal that went to the loser of a race, and that a later `receive` therefore misses. Only `wf.race` can stop its losers:
- * after a `Promise.race`, the function may await a loser again, or rely on it to discard a late answer.
+ * Notices a signal that probably went to the loser of a race, and that a later `receive` therefore misses. A promise cannot tell that it
+ * has lost, so the evidence is the order of the requests: the run went on without the signal, and did nothing when it came.
+ * That allows only a warning, because the function may still await the loser, or rely on it to discard a late answer.
  */
 import type { StepNames } from './names.ts';
+import type { StepName } from './rows.ts';
+import { isLoser, type Branch } from './scope.ts';
 
-export interface ReceivedSignal {
-  readonly channel: string;
-  /** The turn in which the function got it. */
-  readonly turn: number;
-}
-
-interface Receiver {
+interface PlacedRequest extends StepName {
   readonly channels?: readonly string[];
   readonly turn: number;
+  readonly branch?: Branch | undefined;
 }
 
 export class Races {
-  /** The latest signal among the rows that have led to the current turn. */
-  signal: ReceivedSignal | undefined;
   readonly #names: StepNames;
-  /** By channel, the last signal that has ended in a loser. */
-  readonly #lost = new Map<string, { readonly turn: number; readonly loser: object }>();
-  /** A promise can lose one race and win the next. */
-  readonly #winners = new WeakSet<object>();
+  readonly #onLost: (channel: string) => void;
+  /** The open receives, and whether the end of a rival wait has let the run go on. */
+  readonly #receives = new Map<PlacedRequest, { isOvertaken: boolean }>();
+  /** By channel, the last signal, until the function asks for the next. */
+  readonly #taken = new Map<string, { readonly branch: Branch | undefined; isIgnored: boolean }>();
+  /** The request whose row began this turn, until the function reacts to it. */
+  #ended: { step: PlacedRequest; channel: string | undefined; isOvertaken: boolean } | undefined;
 
-  constructor(names: StepNames) {
+  constructor(names: StepNames, onLost: (channel: string) => void) {
     this.#names = names;
+    this.#onLost = onLost;
   }
 
-  /** Passes the members of a race on unchanged. */
-  *watch(members: Iterable<unknown>, kind: 'race' | 'any'): Iterable<unknown> {
-    const startTurn = this.#names.turn;
-    let isDecided = false;
-    const settled = (member: object, canWin: boolean): void => {
-      const { signal } = this;
-      if (!isDecided && canWin) this.#winners.add(member);
-      else if (isDecided && signal !== undefined && signal.turn > startTurn)
-        this.#lost.set(signal.channel, { turn: signal.turn, loser: member });
-      isDecided ||= canWin;
-    };
-    for (const member of members) {
-      // The race does the same to each member, so the `then` of a thenable is still called once.
-      const promise = Promise.resolve(member);
-      promise.then(
-        () => settled(promise, true),
-        () => settled(promise, kind === 'race'),
-      );
-      yield promise;
-    }
+  /** `channel` is set if the request has got a signal. */
+  onRow(step: PlacedRequest, channel: string | undefined): void {
+    this.#ended = { step, channel, isOvertaken: this.#receives.get(step)?.isOvertaken === true };
+    this.#receives.delete(step);
+    if (channel !== undefined) this.#taken.set(channel, { branch: step.branch, isIgnored: false });
   }
 
-  /** The channels on which these requests have missed a signal. Each loss is returned once. */
-  missedBy(receivers: Iterable<Receiver>): string[] {
-    const missed: string[] = [];
-    if (this.#lost.size === 0) return missed;
-    for (const { channels = [], turn } of receivers) {
-      for (const channel of channels) {
-        const lost = this.#lost.get(channel);
-        this.#lost.delete(channel);
-        // If the signal has led to the request, the function was still waiting for it.
-        if (lost && !this.#winners.has(lost.loser) && !this.#names.descends(turn, lost.turn)) missed.push(channel);
-      }
-    }
-    return missed;
+  onRequest(request: PlacedRequest): void {
+    const rival = this.#ended?.step;
+    this.#ended = undefined;
+    // A step is no rival, because it is usual to begin a receive, take some steps and then await it.
+    if (rival?.kind === 'sleep' || rival?.channels !== undefined)
+      for (const [{ turn }, state] of this.#receives)
+        state.isOvertaken ||= rival.kind === 'sleep' || rival.turn === turn;
+    if (request.channels === undefined) return;
+    this.#receives.set(request, { isOvertaken: false });
+    for (const channel of request.channels) this.#askFor(channel);
   }
 
   /** A restart keeps the unread signals of all channels. */
-  missedByRestart(turn: number): string[] {
-    return this.missedBy([{ channels: [...this.#lost.keys()], turn }]);
+  onRestart(): void {
+    for (const channel of this.#taken.keys()) this.#askFor(channel);
+  }
+
+  /** For a turn after which the function still runs. */
+  onTurnEnd(): void {
+    const ended = this.#ended;
+    this.#ended = undefined;
+    if (ended?.channel === undefined) return;
+    const { step, channel, isOvertaken } = ended;
+    this.#taken.set(channel, { branch: step.branch, isIgnored: isOvertaken });
+    for (const { channels, turn } of this.#receives.keys()) {
+      const isLater = turn > step.turn && channels?.includes(channel) === true;
+      if (isLater && (isOvertaken || this.#names.descends(turn, step.turn))) return this.#onLost(channel);
+    }
+  }
+
+  #askFor(channel: string): void {
+    const taken = this.#taken.get(channel);
+    this.#taken.delete(channel);
+    if (taken !== undefined && (taken.isIgnored || isLoser(taken.branch))) this.#onLost(channel);
   }
 }

@@ -11,7 +11,7 @@ import { isA } from '../queue/worker/outage.ts';
 import { contextOf, type Request, type Requests } from './context.ts';
 import { missingRows } from './input.ts';
 import { StepNames } from './names.ts';
-import { Races, type ReceivedSignal } from './races.ts';
+import { Races } from './races.ts';
 import { encodeLimited, labelOf, runLimits, type LogRow, type Run, type RunRows } from './rows.ts';
 import { afterMicrotasks, currentBranch, currentPart, inPart, inRun, isLoser, type Branch } from './scope.ts';
 import { cancelledText, codeField, isFailure, StepFailed, WorkflowCancelled, type Workflow } from './workflow.ts';
@@ -22,8 +22,6 @@ export interface Pending extends Request {
   readonly reject: (error: Error) => void;
   /** The turn in which it was requested. */
   readonly turn: number;
-  /** The latest signal that has led to it. */
-  readonly signal: ReceivedSignal | undefined;
   readonly branch?: Branch | undefined;
   /** An undo, or a request inside `wf.cleanup`. No cancellation or failure of the run ends it. */
   readonly isProtected?: boolean;
@@ -118,7 +116,7 @@ export class Replay implements Requests {
     this.#rows = rows;
     this.#listener = listener;
     this.#names = new StepNames(listener.onRace);
-    this.#races = new Races(this.#names);
+    this.#races = new Races(this.#names, listener.onLostSignal ?? ignore);
   }
 
   /** Undefined while the function runs. */
@@ -176,8 +174,8 @@ export class Replay implements Requests {
     };
     const onUnhandled = (reason: unknown): void => (isFailure(reason) ? undefined : this.#listener.onError(reason));
     this.#turn = { isOpen: true, isCancel: false, step: undefined };
-    inRun({ onUnhandled, isIsolated: definition.isolateRejections, races: this.#races }, call).catch(
-      (thrown: unknown) => this.#threw(thrown),
+    inRun({ onUnhandled, isIsolated: definition.isolateRejections }, call).catch((thrown: unknown) =>
+      this.#threw(thrown),
     );
     await this.#endTurn();
     let pausedAtMs = router.nowMs();
@@ -272,6 +270,7 @@ export class Replay implements Requests {
 
   restart(value: Uint8Array): Promise<never> {
     if (this.isStopped || isLoser(currentBranch())) return this.#rejectStopped();
+    this.#races.onRestart();
     this.#end({ kind: 'restarted', value });
     return never();
   }
@@ -320,14 +319,16 @@ export class Replay implements Requests {
 
   #add(request: Request, state: Pick<Pending, 'cancelled' | 'followsCancel' | 'isProtected'>): Promise<never> {
     const label = labelOf(request);
-    const place = { turn: this.#names.turn, signal: this.#races.signal, branch: currentBranch() };
+    const place = { turn: this.#names.turn, branch: currentBranch() };
     assert(!this.pending.has(label), 'two open steps have one label');
     this.#used.rows++;
     if (request.fn !== undefined) this.#used.steps++;
     return handled(
-      new Promise((resolve, reject) =>
-        this.pending.set(label, { ...request, ...state, ...place, label, resolve, reject }),
-      ),
+      new Promise((resolve, reject) => {
+        const step = { ...request, ...state, ...place, label, resolve, reject };
+        this.pending.set(label, step);
+        this.#races.onRequest(step);
+      }),
     );
   }
 
@@ -348,7 +349,7 @@ export class Replay implements Requests {
     const { kind, name, undo, timeoutMs, cancelled, context } = step;
     this.pending.delete(step.label);
     this.#names.beginTurn(step.turn, this.pending.size === 0);
-    this.#races.signal = row.channel === undefined ? step.signal : { channel: row.channel, turn: this.#names.turn };
+    this.#races.onRow(step, step.channels && row.channel);
     if (step.fn !== undefined) this.#used.steps--;
     if (cancelled === 'before' && this.#ending === undefined) this.#owesCancel = false;
     if (cancelled === 'during' && !row.isCancelled) this.#owesCancel = true;
@@ -376,16 +377,11 @@ export class Replay implements Requests {
     // Some libraries continue through `process.nextTick`.
     if (this.pending.size === 0 && this.#ending === undefined) await this.#yield();
     this.#turn = undefined;
-    for (const channel of this.#missedSignals()) this.#listener.onLostSignal?.(channel);
+    if (this.#ending === undefined) this.#races.onTurnEnd();
     if (this.pending.size > 0) return;
     if (this.#used.cleanups > 0 && this.#ignored.length === 0)
       this.#cleanupBug ??= { kind: 'bug', thrown: misuse(awaitRule) };
     if (this.#ending === undefined) this.#end({ kind: 'bug', thrown: misuse(awaitRule) });
-  }
-
-  #missedSignals(): string[] {
-    if (this.#ending?.outcome.kind === 'restarted') return this.#races.missedByRestart(this.#ending.turn);
-    return this.#races.missedBy(this.pending.values());
   }
 
   #yield(): Promise<void> {

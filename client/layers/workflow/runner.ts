@@ -205,7 +205,7 @@ const unstorableInputText =
   'Let the schema return plain data, and convert that in the function.';
 
 const lostSignalText = (id: string, channel: string): string =>
-  `in run ${id}, a signal on the channel ${channel} went to the loser of a race, so the next receive does not get it. ` +
+  `in run ${id}, a signal on the channel ${channel} seems to have gone to the loser of a race, so the next receive misses it. ` +
   'Use wf.race in place of Promise.race or Promise.any, and end each branch with its receive. dtp workflow show prints the signal.';
 
 const racingNameText = (label: string): string =>

@@ -1,6 +1,5 @@
 /** The async context of a run's code. It tells cleanup from other calls, and keeps the run's rejections from ending the process. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Races } from './races.ts';
 
 /** One function of a `wf.race`. */
 export interface Branch {
@@ -10,7 +9,6 @@ export interface Branch {
 
 export interface Scope {
   readonly branch?: Branch | undefined;
-  readonly races?: Races;
   readonly part: 'function' | 'cleanup' | 'step';
   readonly onUnhandled: (reason: unknown) => void;
   /** The application's listeners do not get the run's rejections. */
@@ -28,7 +26,6 @@ const probe = Symbol('dtp-cluster');
 let needsListener = 'bun' in process.versions;
 /** Whether the last rejection that the application's listeners got was a run's. */
 let hasPassedOn = false;
-let watchesRaces = false;
 const exitWarning =
   'DtpWarning: Your unhandledRejection listener got a rejection from a workflow run. If that ended this process, ' +
   'it will end every worker that replays the run. Give the workflow the option isolateRejections: true.';
@@ -46,7 +43,6 @@ export function inBranch<R>(branch: Branch, fn: () => R): R {
 
 export function inRun<R>(scope: Omit<Scope, 'part'>, fn: () => R): R {
   interceptRejections();
-  watchRaces();
   return scopes.run({ ...scope, part: 'function' }, fn);
 }
 
@@ -60,20 +56,6 @@ export async function afterMicrotasks(): Promise<void> {
   // Only a tick that a microtask requests comes after all other microtasks.
   await Promise.resolve();
   await new Promise((resolve) => nextTick(resolve));
-}
-
-/** A promise cannot tell that it has lost a race. Calls from outside a workflow's function are passed on as they are. */
-function watchRaces(): void {
-  if (watchesRaces) return;
-  watchesRaces = true;
-  for (const kind of ['race', 'any'] as const) {
-    const original = Reflect.get(Promise, kind) as (members: Iterable<unknown>) => unknown;
-    Reflect.set(Promise, kind, function (this: unknown, members: Iterable<unknown>): unknown {
-      const scope = scopes.getStore();
-      const races = this === Promise && scope?.part !== 'step' ? scope?.races : undefined;
-      return original.call(this, races?.watch(members, kind) ?? members);
-    });
-  }
 }
 
 /** Returns the scope if the rejection is a run's. The runtime reports a rejection in the context of its promise. */

@@ -27,6 +27,8 @@ import { cancelledText, type Workflow } from './workflow.ts';
 export interface Action {
   readonly step: Pending;
   readonly commit: () => Promise<void>;
+  /** No step may begin first, or a series of quick steps would keep the signal from ever being received. */
+  readonly precedesSteps?: boolean;
 }
 
 export const channelsOf = ({ child, channels = [], label }: Pending): readonly string[] =>
@@ -54,6 +56,8 @@ export class Waits {
   readonly #definition: Workflow;
   /** The deadlines that the queue has found to be over. It can tell that even while the cluster's time stands still. */
   readonly #elapsed = new Map<string, number>();
+  /** The last receive that left its signal, because a step ended first. */
+  #deferred: Pending | undefined;
 
   constructor(log: Log, replay: Replay, definition: Workflow, jobDueAt = -Infinity) {
     this.#log = log;
@@ -108,7 +112,8 @@ export class Waits {
       const step = receivers.get(channel);
       if (step?.child === undefined && results.length > 0) break;
       if (step === undefined) continue;
-      if (step.child === undefined) return { step, commit: () => this.#receive(step, number, channel) };
+      const precedesSteps = step.branch !== undefined || step === this.#deferred;
+      if (step.child === undefined) return { step, precedesSteps, commit: () => this.#receive(step, number, channel) };
       if (results.push({ step, number }) === childrenPerCommit) break;
     }
     if (results[0] !== undefined) return { step: results[0].step, commit: () => this.#endChildren(results) };
@@ -237,9 +242,13 @@ export class Waits {
         output: content.value && decodeValue(content.value),
       });
     }
-    return this.#log.commit(step, (tx, stored) =>
-      isCancelled(step, stored) ? cancelledEnd : take(tx, stored, content),
-    );
+    return this.#log.commit(step, (tx, stored) => {
+      if (isCancelled(step, stored)) return cancelledEnd;
+      if (stored.length === this.#replay.delivered) return take(tx, stored, content);
+      // A step has ended meanwhile. It may have won a race against this receive, or may lead to a restart.
+      this.#deferred = step;
+      return {};
+    });
   }
 
   async #expire(step: Pending): Promise<void> {

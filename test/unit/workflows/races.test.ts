@@ -9,6 +9,11 @@ const next = (wf) => wf.receive('x', { timeoutMs: 1_000 });
 const helper = async (wf) => ({ value: await wf.receive('x') });
 const race = (wf) => wf.race([() => helper(wf), () => limit(wf)]);
 const plain = (wf) => Promise.race([helper(wf), limit(wf)]);
+const ask = (wf) => wf.step('ask', () => {});
+const twice = (first) => (wf) =>
+  first(wf)
+    .then(() => next(wf))
+    .then(() => 1);
 const restarting = (first) => (wf, again) =>
   again
     ? next(wf)
@@ -27,7 +32,33 @@ it.each([
   ['a nested wf.race', 1, (wf) => wf.race([() => wf.race([() => helper(wf)]), () => 0]).then(() => next(wf))],
   ['wf.race in a cleanup', 1, (wf) => wf.cleanup(() => race(wf)).then(() => next(wf))],
   ['a loser that is awaited', 1, keeping((_wf, answer) => answer)],
-  ['a loser that wins later', 1, keeping((wf, answer) => pause(wf).then(() => Promise.race([answer, limit(wf)])))],
+  ['a loser that wins later', 1, keeping((wf, answer) => Promise.race([answer, pause(wf)]))],
+  ['Promise.all', 1, twice((wf) => Promise.all([helper(wf), pause(wf)]))],
+  ['Promise.all with steps', 1, twice((wf) => Promise.all([helper(wf), ask(wf).then(() => pause(wf))]))],
+  ['two receives at once', 1, twice((wf) => Promise.all([helper(wf), next(wf)]))],
+  [
+    'two branches on one channel',
+    1,
+    twice((wf) => Promise.all([helper, next].map((fn) => ask(wf).then(() => fn(wf))))),
+  ],
+  [
+    'wf.race that collects signals',
+    1,
+    twice((wf) => wf.race([() => helper(wf).then(() => helper(wf)), () => pause(wf)])),
+  ],
+  [
+    'wf.race that interrupts its handling',
+    undefined,
+    (wf) => wf.race([() => helper(wf).then(() => pause(wf)), () => pause(wf)]).then(() => next(wf)),
+  ],
+  [
+    'a race by hand',
+    undefined,
+    (wf) =>
+      new Promise((end) => [ask(wf).then(() => helper(wf)), limit(wf)].map((each) => each.then(end))).then(() =>
+        next(wf),
+      ),
+  ],
   ['Promise.race', undefined, (wf) => plain(wf).then(() => next(wf))],
   [
     'Promise.race and a pause',
@@ -38,7 +69,7 @@ it.each([
         .then(() => next(wf)),
   ],
   ['Promise.race and a restart', undefined, restarting(plain)],
-  ['Promise.any', undefined, (wf) => Promise.any(new Set([wf.receive('x'), 0])).then(() => next(wf))],
+  ['Promise.any', undefined, (wf) => Promise.any(new Set([wf.receive('x'), ask(wf)])).then(() => next(wf))],
 ])('after %s, a late signal gives %s', (_what, value, fn) =>
   withRun(async ({ db, launch, sleep, send, result }) => {
     const warnings = warningsOf(db);
@@ -74,6 +105,54 @@ it.each([
     ]);
   }),
 );
+
+it.each([0, 1, 2, 3])('keeps a signal that comes %i ms before a step of the race ends', (ms) =>
+  withRun(async ({ launch, sleep, send, result }) => {
+    const slow = () =>
+      sleep(100)
+        .then(() => send('x', 1))
+        .then(() => sleep(ms));
+    const fn = async (wf) => (await wf.race([() => wf.receive('x'), () => wf.step('slow', slow)])) ?? next(wf);
+    await launch(workflow('w', fn));
+    expect(await result()).toEqual(completed(1));
+  }),
+);
+
+const busy = (wf, left) => (left === 0 ? 'starved' : ask(wf).then(() => busy(wf, left - 1)));
+
+it.each([
+  ['a step', (wf) => wf.race([() => ask(wf), () => wf.receive('x')])],
+  ['a timer', (wf) => wf.race([() => wf.sleep('due', 0), () => wf.receive('x')])],
+  ['a series of steps', (wf) => Promise.race([busy(wf, 5), wf.receive('x')])],
+  [
+    'a step before a restart',
+    async (wf, again) => (again ? next(wf) : ((await Promise.race([ask(wf), wf.receive('x')])) ?? wf.restart(true))),
+  ],
+])('receives a stored signal that races %s', (_what, fn) =>
+  withRun(async ({ start, work, send, result }) => {
+    const definition = workflow('w', fn, { stopBranches: false });
+    await start(definition);
+    await send('x', 1);
+    work(definition);
+    expect(await result()).toEqual(completed(1));
+  }),
+);
+
+it('keeps the winner and the signal if the run is interrupted before its loser is stopped', () =>
+  withRun(async ({ launch, reaches, send, result }) => {
+    let isBroken = true;
+    await launch(
+      workflow('w', async (wf) => {
+        const first = await race(wf);
+        if (isBroken) throw new TypeError('a bug');
+        return [first ?? 'limit', await next(wf)];
+      }),
+    );
+    await reaches('stuck');
+    await send('x', 1);
+    isBroken = false;
+    expect(await result()).toEqual(completed(['limit', 1]));
+  }));
 
 it('refuses promises in place of functions', () =>
   withRun(async ({ launch, reaches }) => {
