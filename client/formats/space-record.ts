@@ -55,18 +55,18 @@ export interface FunctionHashes {
   readonly constants: string;
   /** Of its names, operators and constants, in any order. */
   readonly terms: string;
-  /** The number of `throw` statements. */
-  readonly throws: number;
   readonly isComplete: boolean;
   readonly rows: MadeUpRows;
   /** One word for each of these rows. */
   readonly results: string;
 }
 
-export interface RecordedFunction extends FunctionHashes {
+export interface RecordedFunction {
   readonly version: number;
-  /** The version of the function before it, or 1. */
-  readonly previous: number;
+  /** As errors and exports give it. */
+  readonly name: string;
+  /** Absent if only the name was confirmed or imported. `previous` is the version of the function before it, or 1. */
+  readonly hashes?: FunctionHashes & { readonly previous: number };
 }
 
 /** A copy of the state key of an index. */
@@ -103,7 +103,7 @@ export interface SpaceRecord {
   readonly fields?: string | undefined;
   /** The same for the latest other schemas that have written since. Nodes add one before they store its rows. */
   readonly otherFields?: readonly string[] | undefined;
-  /** The migration functions that rows may have been through. A version has several if later ones were corrections, or accepted. */
+  /** The migration functions that rows may have been through. A version has several if the user has confirmed others. */
   readonly functions?: readonly RecordedFunction[];
   /** Null unless the migration to the version in force is unfinished. */
   readonly migration: MigrationProgress | null;
@@ -252,8 +252,8 @@ function isIndex(value: unknown): boolean {
 }
 
 function isFunction(value: unknown): boolean {
-  const { version, previous, results } = (value ?? {}) as Record<string, unknown>;
-  return isVersion(version) && isVersion(previous) && typeof results === 'string';
+  const { version, name } = (value ?? {}) as Record<string, unknown>;
+  return isVersion(version) && typeof name === 'string';
 }
 
 function isVersion(value: unknown): boolean {

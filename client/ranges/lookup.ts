@@ -196,11 +196,12 @@ export function lookupSource(
       const isScan = page.isPoint !== true;
       if (isScan) await confirm(page);
       targets = await targetsOf(page);
-      if (needsCheck(router, lookup.space))
+      if (needsCheck(router, lookup.space, true))
         await checkValues(
           router,
           [...targets.values()].map(({ value }) => [lookup.space, value]),
           options,
+          true,
         );
       if (isFirst && isPresent && isScan) await checkLookup(router, lookup, page.count === 0 && !isLocal());
       return page;

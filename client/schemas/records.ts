@@ -70,6 +70,19 @@ export function readCopy(router: Router, name: string, { timeoutMs, signal }: Op
     : start();
 }
 
+/** The copy of one node. It may be of any age, so the handle does not remember it. */
+export async function readLocalCopy(
+  router: Router,
+  name: string,
+  { timeoutMs, signal }: OperationOptions,
+): Promise<SpaceRecord> {
+  const id = spaceIdOf(name);
+  const compose = (request: number): SpaceRequest => addNames([Tag.spaceWanted, request, id], { isLocal: true });
+  return decodeSpaceRecord(
+    fieldsOf(await askAboutSpace(router, id, { timeoutMs, signal }, (ask) => ask(compose), true)).record,
+  );
+}
+
 /** The record as writers need it. Those of a tenant must not depend on the replica group that stores it. */
 export function recordFor(
   router: Router,

@@ -31,7 +31,7 @@ import {
   operationSubjects,
   ownsSpace,
   possiblePrefixesOf,
-  writesInSpace,
+  mayRecordFunctions,
   type KnownSpaces,
 } from './tenant-rights.ts';
 import { isTicketFor } from './tickets.ts';
@@ -103,7 +103,7 @@ export const permissions = {
       : `use ${spaceInWords(space)}`,
   // A version in force binds every writer of the space.
   [Tag.setSpace]: (message, { rights }, { spaceRules }) =>
-    (namesOf(message)['onlyNewFunctions'] === true ? writesInSpace : ownsSpace)(message[2], rights, spaceRules)
+    (namesOf(message)['onlyNewFunctions'] === true ? mayRecordFunctions : ownsSpace)(message[2], rights, spaceRules)
       ? null
       : `change the schema version of ${spaceInWords(message[2])}: that needs write of its plain keys and of its families`,
   [Tag.restoreSpaces]: admin('restore the cluster'),

@@ -65,10 +65,6 @@ export class Rights {
     return [...this.#read, ...this.#write].some((own) => isUnder(own, prefix) || isUnder(prefix, own));
   }
 
-  mayWriteSome(prefix: Key): boolean {
-    return this.#write.some((own) => isUnder(own, prefix) || isUnder(prefix, own));
-  }
-
   /** Whether these permissions include all of `former`. */
   includes(former: Rights): boolean {
     if ((former.admin && !this.admin) || (former.operate && !this.operate)) return false;

@@ -36,11 +36,11 @@ export function ownsSpace(space: SpaceId, rights: Rights, known: KnownSpaces): b
   return (ofTenants !== undefined && known.isTenant(tenantIdOf(space)) ? ofTenants : prefixes).every(rights.mayWrite);
 }
 
-/** Whether the user may write any row of the space. A space in tenants has a record before it has rows. */
-export function writesInSpace(space: SpaceId, rights: Rights, known: KnownSpaces): boolean {
+/** A function binds every writer, so one tenant or family must not choose it. Many spaces have only plain keys, or only families. */
+export function mayRecordFunctions(space: SpaceId, rights: Rights, known: KnownSpaces): boolean {
   const [prefixes = [], ofTenants] = possiblePrefixesOf(space, known);
   if (ofTenants !== undefined && known.isTenant(tenantIdOf(space))) return ofTenants.every(rights.mayWrite);
-  return prefixes.some((prefix) => rights.mayWriteSome(prefix));
+  return prefixes.some(rights.mayWrite);
 }
 
 /** The state of an index says only which definition has built it. */

@@ -64,7 +64,7 @@ export class RecordCopies {
     const { topology, store, outbox } = this.#options;
     // A node that has lost its disk gets the records when it connects to the nodes that it syncs from.
     if (epoch < topology.epoch || !topology.own.some((partition) => store.syncState.isInSync(partition))) return;
-    const { version, value } = this.#own(id);
+    const { version, value } = this.own(id);
     outbox.send(from, [Tag.spaceCopy, request, version, value]);
   }
 
@@ -81,10 +81,10 @@ export class RecordCopies {
     )
       return;
     this.#rounds.delete(request);
-    round.done(this.#own(round.id));
+    round.done(this.own(round.id));
   }
 
-  #own(id: SpaceId): ReadEntry {
+  own(id: SpaceId): ReadEntry {
     return this.#options.notices.get(spaceKeyPrefix + id) ?? { version: 0, value: null };
   }
 }

@@ -187,7 +187,8 @@ export class SchemaService implements SpaceRecords {
     if (message[0] === Tag.restoreSpaces) return yield* this.#restore(fieldsOf(message));
     if (this.#isClosed) throw new DtpError('unavailable', 'the cluster is closed while it is restored or loaded');
     const { space: id } = fieldsOf(message);
-    const { anyGroup, onlyNewFunctions } = namesOf(message);
+    const { anyGroup, isLocal, onlyNewFunctions } = namesOf(message);
+    if (message[0] === Tag.spaceWanted && isLocal === true) return this.copies.own(id);
     if (message[0] === Tag.spaceWanted && typeof anyGroup === 'number') return yield* this.copies.read(id, anyGroup);
     let stored = yield* this.#read(id);
     if (message[0] === Tag.spaceWanted) return stored;
@@ -299,7 +300,7 @@ function withRows(record: SpaceRecord, newestRow: number, fields: string | undef
   return fields === undefined ? raised : (withFields(raised, fields) ?? raised);
 }
 
-/** Any writer of the space may ask for this, so it replaces nothing and leaves room for a migration. */
+/** A user who may not migrate can ask for this, so it replaces nothing and leaves room for a migration. */
 function withNewFunctions(stored: Value, given: SpaceRecord): SpaceRecord {
   const record = decodeSpaceRecord(stored);
   const { functions: old = [] } = record;

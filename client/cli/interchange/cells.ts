@@ -22,6 +22,7 @@ export const ownColumns = {
   expiresAt: '$expiresAt',
   schemaVersion: '$dtpSchemaVersion',
   oldestReader: '$dtpOldestReader',
+  functions: '$dtpFunctions',
 } as const;
 /** Prefix for a field whose name collides with one of those columns. */
 export const fieldPrefix = 'value.';

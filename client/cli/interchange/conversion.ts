@@ -13,6 +13,7 @@ import { encodeValue } from '../../wire/values/values.ts';
 import { formatKey } from '../data/keys.ts';
 import { InputError } from '../exit-codes.ts';
 import { checkFunctions, needsCheck } from '../../schemas/functions/reads.ts';
+import { isOther, openFunctions, otherFunctionError } from '../../schemas/functions/recorded.ts';
 
 /**
  * The stored value as a migration would leave it, with its expiry. No later migration may come to store its defaults and the results of
@@ -51,7 +52,7 @@ export class DeletedFunctions {
     this.#db = db;
   }
 
-  /** Rejects if a row of this version would get the current one without a function that it needs, or has been through another. */
+  /** Rejects if a row of this version would get the current one without the recorded functions, or has been through others. */
   async refuse(key: Key, rowVersion: number): Promise<void> {
     const space = spaceOf(key);
     if (space && needsCheck(routerOf(this.#db), space)) await checkFunctions(routerOf(this.#db), space, rowVersion);
@@ -59,6 +60,8 @@ export class DeletedFunctions {
     const { name } = space;
     if (!this.#records.has(name)) this.#records.set(name, await recordForTools(routerOf(this.#db), name));
     const record = this.#records.get(name);
+    const other = record && openFunctions(space, record).find((each) => each.version > rowVersion && isOther(each));
+    if (other !== undefined) throw otherFunctionError(space, other);
     const missing = record && missingFunction(space, record, rowVersion);
     if (missing === undefined) return;
     throw new InputError(

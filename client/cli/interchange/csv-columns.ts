@@ -30,8 +30,9 @@ const typesOfRoles: Partial<Record<Column['role'], CellType>> = {
   expiresAt: 'date',
   schemaVersion: 'number',
   oldestReader: 'number',
+  functions: 'text',
 };
-const metadataRoles = ['expiresAt', 'schemaVersion', 'oldestReader'] as const;
+const metadataRoles = ['expiresAt', 'schemaVersion', 'oldestReader', 'functions'] as const;
 
 /** Returns the columns that have a name, and those of the key in the order of its parts. */
 export function columnsOf(file: TextFile, table: Table, given: ColumnOptions): { all: Column[]; key: Column[] } {

@@ -15,7 +15,7 @@ export interface JsonReadOptions extends KeyOptions, JsonOptions {
   readonly legacyConversion?: boolean | undefined;
 }
 
-const entryFields = ['key', 'value', 'expiresAt', 'version', 'schemaVersion', 'oldestReader'];
+const entryFields = ['key', 'value', 'expiresAt', 'version', 'schemaVersion', 'oldestReader', 'functions'];
 const keyAdvice = 'To import whole objects as values, name their key field with --key NAME';
 
 export async function* writeJsonLines(entries: Entries): AsyncGenerator<string> {

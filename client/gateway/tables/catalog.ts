@@ -12,7 +12,6 @@ import { ApiError, validationError } from '../api-error.ts';
 import type { Context } from '../context.ts';
 import { resume, trustMs } from './background.ts';
 import { Table } from './table.ts';
-import { checkFunctions, needsCheck } from '../../schemas/functions/reads.ts';
 
 interface Cached {
   readonly table: Table;
@@ -59,14 +58,7 @@ function remember(context: Context, name: string, stored: Value): Cached {
 /** The commit validates this read, so a write cannot miss a new index. */
 export async function tableIn(context: Context, tx: Transaction, name: string): Promise<Table> {
   refuseReserved(name);
-  const { table } = remember(context, name, (await tx.committedValue(definitionKey(name))).value);
-  await checkFunctionsOf(context, table);
-  return table;
-}
-
-/** The gateway reads items with plain keys, and converts them itself. */
-function checkFunctionsOf({ db }: Context, { space }: Table): Promise<void> | undefined {
-  return needsCheck(routerOf(db), space) ? checkFunctions(routerOf(db), space, Infinity) : undefined;
+  return remember(context, name, (await tx.committedValue(definitionKey(name))).value).table;
 }
 
 async function currentTable(context: Context, name: string): Promise<Cached> {
@@ -78,7 +70,6 @@ async function currentTable(context: Context, name: string): Promise<Cached> {
     name,
     await new GetCall(router, definitionKey(name), {}, (_version, value) => value).begin(),
   );
-  await checkFunctionsOf(context, cached.table);
   cached.trustedUntilMs = askedMs + trustMs;
   return cached;
 }

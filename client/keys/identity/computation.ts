@@ -50,6 +50,22 @@ function coreOf(fn: unknown, helpersWrite: boolean): Syntax {
   ));
 }
 
+const shapeOf = ({ tokens }: Syntax): string =>
+  JSON.stringify(tokens.map((each) => (typeof each === 'string' ? each : 'name' in each)));
+
+let wrappers: Map<string, number> | undefined;
+
+/** How many of its arguments a function passes on, if it only returns the result of another. */
+function passedOnBy(core: Syntax): number | undefined {
+  wrappers ??= new Map(
+    Object.entries({ a: 1, 'a, b': 2, '...a': Infinity }).map(([list, count]) => [
+      shapeOf(new Syntax(`(${list}) => f(${list})`, false)),
+      count,
+    ]),
+  );
+  return wrappers.get(shapeOf(core));
+}
+
 /** The names and values in plain data. Undefined for any other object, whose methods may change it. */
 function contentOf(value: object): [unknown, unknown][] | undefined {
   if (types.isProxy(value) || isEnvironment(value) || types.isModuleNamespaceObject(value)) return undefined;
@@ -82,7 +98,6 @@ export class Computation {
   readonly unreadable = new Set<unknown>();
   /** The tokens of the function without its helpers. */
   readonly own: unknown[];
-  throws = 0;
   /** Nothing was left out, so equal code and constants give equal results. */
   isComplete = true;
   readonly #root: object;
@@ -99,10 +114,25 @@ export class Computation {
     this.#root = fn;
     this.#findWrites(fn, 0);
     this.#seen.clear();
-    this.#add(fn, 0);
+    this.#add(this.#unwrapped(fn, 0), 0);
     this.own = coreOf(fn, false).tokens.map((each) =>
       typeof each === 'string' ? each : 'value' in each && String(each.value),
     );
+  }
+
+  /** A wrapper that only counts, logs or throws computes what the function within it does. */
+  #unwrapped(fn: object, depth: number): object {
+    if (this.#isTooLarge || depth > depthMax || sourceFor(fn) === undefined) return fn;
+    const core = coreOf(fn, this.#helpersWrite);
+    const passed = passedOnBy(core);
+    if (passed === undefined) return fn;
+    const callee = core.tokens.find((each) => typeof each === 'object') as Reference;
+    const steps = this.#stepsTo(fn, callee);
+    const inner = steps[callee.path.length]?.value;
+    if (typeof inner !== 'function' || inner.length > passed || sourceFor(inner)?.whole.usesThis !== false) return fn;
+    if (isLeftOut(steps) || steps.some((step) => this.#mayChange(step, false))) return fn;
+    this.isComplete = false;
+    return this.#unwrapped(inner, depth + 1);
   }
 
   /** Empty for a standard global, and if the variable cannot be read. */
@@ -191,7 +221,6 @@ export class Computation {
     const [{ whole, effects }, core] = [source, coreOf(fn, this.#helpersWrite)];
     this.isComplete &&= whole.tokens.length === core.tokens.length && this.#written.length === 0;
     this.isComplete &&= !whole.usesThis && !whole.isOpaque && !whole.readsCaughtError;
-    this.throws += effects.throws;
     for (const each of effects.fields) this.fields.add(each);
     for (const each of effects.compared) this.cases.add(each);
     for (const token of core.tokens) {

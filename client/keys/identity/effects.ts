@@ -57,7 +57,6 @@ export class Effects {
   /** The names that it reads from local values, and the literals that it compares. */
   readonly fields = new Set<string>();
   readonly compared = new Set<unknown>();
-  throws = 0;
   readonly #fresh = new Set<string>();
 
   constructor(root: AnyNode) {
@@ -70,7 +69,6 @@ export class Effects {
     if (node.type === 'VariableDeclarator' && node.id.type === 'Identifier' && isNew(node.init))
       this.#fresh.add(node.id.name);
     if (target !== undefined && !isNew(target)) this.#write(target, locals, node.type === 'CallExpression');
-    if (node.type === 'ThrowStatement') this.throws++;
     const isCompared =
       parent.type === 'SwitchCase' || (parent.type === 'BinaryExpression' && /[=<>]/.test(parent.operator));
     if (node.type === 'Literal' && isCompared) this.compared.add(node.value);
@@ -164,6 +162,12 @@ export function withoutSideEffects(node: AnyNode, helpersWrite: boolean, outer: 
   const isKept = (each: AnyNode): boolean => !isSideEffect(each, locals, helpersWrite);
   const rest = mapped(node, (child) => withoutSideEffects(child, helpersWrite, locals));
   if (rest.type === 'BlockStatement') return withoutUnused({ ...rest, body: rest.body.filter(isKept) }, locals);
+  if (isFunction(rest)) {
+    // Often only a log has used the key.
+    const isUsed = (parameter: AnyNode): boolean =>
+      namesIn(parameter).some((name) => mentions(rest, name) > mentions(parameter, name));
+    return { ...rest, params: rest.params.slice(0, rest.params.findLastIndex(isUsed) + 1) } as AnyNode;
+  }
   if (rest.type !== 'SequenceExpression') return rest;
   const expressions = rest.expressions.filter((each, i, all) => i === all.length - 1 || isKept(each));
   return expressions.length === 1 ? (expressions[0] as AnyNode) : { ...rest, expressions };

@@ -15,7 +15,7 @@ import { announceBuild, warnOfOwnBuild } from './build-notices.ts';
 import { builtIndexes } from './built-indexes.ts';
 import { isRecorded, recordIfEmpty } from './first-record.ts';
 import { writerOf, type Admission } from './writer.ts';
-import { openFunctions, recordForWrite } from '../../schemas/functions/recorded.ts';
+import { mayWrite, openFunctions, recordForWrite } from '../../schemas/functions/recorded.ts';
 
 const retryMs = 100;
 
@@ -25,7 +25,7 @@ export function knownAdmission(router: Router, space: SpaceDefinition): Admissio
   const record = knownRecord(router, space.name);
   if (admitting !== undefined || record === undefined || admission?.claim !== record.version) return undefined;
   // A restore can take the functions out of the record, and leave its version.
-  return openFunctions(space, record).length === 0 ? admission : undefined;
+  return openFunctions(space, record).every(mayWrite) ? admission : undefined;
 }
 
 /**

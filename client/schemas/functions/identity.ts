@@ -6,8 +6,11 @@ import type { MigrationFunction } from '../../keys/versions.ts';
 import { Copier, unlessEndless } from './isolated-copy.ts';
 import { failed, Trial, unchanged, unknown } from './made-up-rows.ts';
 
-/** `corrected`: it converts rows on which the recorded function fails. `unproven`: no made-up row shows a difference. */
-export type Likeness = 'same' | 'corrected' | 'unproven' | 'different';
+/**
+ * `alike`: other code that seems to give rows the same meaning, though perhaps not the same values.
+ * `unproven`: the made-up rows show neither that nor a difference.
+ */
+export type Likeness = 'same' | 'alike' | 'unproven' | 'different';
 
 const constantsMax = 2_000;
 const noRows: MadeUpRows = { fields: [], cases: [] };
@@ -23,14 +26,13 @@ class FunctionIdentity {
 
   constructor(fn: MigrationFunction) {
     this.#fn = fn;
-    const { own, code, constants, throws, isComplete } = (this.#computation = new Computation(fn));
+    const { own, code, constants, isComplete } = (this.#computation = new Computation(fn));
     const terms = termsOf(this.#computation);
     this.#source = {
       own: hashOf(own),
       code: hashOf(code),
       constants: hashOf(constants.map(textOf)),
       terms,
-      throws,
       isComplete,
     };
   }
@@ -41,14 +43,13 @@ class FunctionIdentity {
     return { ...this.#source, rows, results: this.#resultsFor(rows).join(' ') };
   }
 
-  /** What `acceptFunctions` takes. */
-  get name(): string {
+  /** The part after the dot stands for what the code does not show. */
+  nameAfter(previous: number): string {
     const { code, constants, isComplete } = this.#source;
-    return hashOf([code, constants, isComplete || this.hashes.results]);
+    return hashOf([previous, code, constants]) + (isComplete ? '' : `.${hashOf([this.hashes.results]).slice(0, 6)}`);
   }
 
-  /** `isUsedUp`: no row needs the function any more, so the question is only whether this program belongs to the same history. */
-  likenessTo(recorded: FunctionHashes, isUsedUp: boolean): Likeness {
+  likenessTo(recorded: FunctionHashes): Likeness {
     const own = this.#source;
     const isEqual = own.code === recorded.code && own.constants === recorded.constants;
     if (isEqual && own.isComplete && recorded.isComplete) return 'same';
@@ -59,16 +60,13 @@ class FunctionIdentity {
     const isBlind =
       this.#computation.unreadable.size > 0 && agreed.length === 0 && ours.length > 0 && theirs.some(isResult);
     if (own.code === recorded.code) return isEqual && !isBlind ? 'same' : 'unproven';
-    if (own.terms === recorded.terms && (agreed.length > 0 || isUsedUp)) return 'same';
+    if (own.terms === recorded.terms) return 'alike';
     if (agreed.every((each) => each === unchanged)) {
       const showsNothing = theirs.every((each) => !isResult(each) || each === unchanged);
-      return isUsedUp && showsNothing && own.own === recorded.own ? 'same' : 'unproven';
+      return showsNothing && own.own === recorded.own ? 'alike' : 'unproven';
     }
     const { fields, cases } = this.#computation;
-    if (this.#try((trial) => trial.usesOtherField(recorded.rows, fields, cases)) !== false) return 'unproven';
-    if (isUsedUp) return 'same';
-    const failsLess = own.throws < recorded.throws || ours.some((each, i) => isResult(each) && theirs[i] === failed);
-    return failsLess ? 'corrected' : 'unproven';
+    return this.#try((trial) => trial.usesOtherField(recorded.rows, fields, cases)) === false ? 'alike' : 'unproven';
   }
 
   #resultsFor(rows: MadeUpRows): string[] {

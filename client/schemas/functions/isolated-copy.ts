@@ -28,6 +28,12 @@ const renewedFunctionsMax = 10;
 /** Takes any call, and does nothing. */
 const idle: object = new Proxy(() => {}, { get: (_, name) => (name === Symbol.toPrimitive ? () => NaN : idle) });
 
+const clockReadsMax = 50;
+let clockReads = 0;
+
+/** Stands still for a timestamp, and then runs, so that a function that waits for it ends. */
+const copiedNowMs = (): number => Math.max(0, ++clockReads - clockReadsMax) * 1_000;
+
 let replacements: Map<unknown, unknown> | undefined;
 
 function replacementsOfBuiltIns(): Map<unknown, unknown> {
@@ -37,14 +43,15 @@ function replacementsOfBuiltIns(): Map<unknown, unknown> {
   const acting = [...actingBuiltIns(), ...membersOf(load('net'))];
   // A function must not read the clock. One that does, as for a field `migratedAt`, should still equal itself.
   const stoppedDate = new Proxy(Date, {
-    construct: (_, given: [number]) => (given.length > 0 ? new Date(...given) : new Date(0)),
-    get: (_, name) => (name === 'now' ? () => 0 : (Reflect.get(Date, name) as unknown)),
+    construct: (_, given: [number]) => (given.length > 0 ? new Date(...given) : new Date(copiedNowMs())),
+    get: (_, name) => (name === 'now' ? copiedNowMs : (Reflect.get(Date, name) as unknown)),
   });
+  const env = new Proxy(process.env, { set: () => true, deleteProperty: () => true });
   return new Map<unknown, unknown>([
     ...acting.map((each) => [each, idle] as const),
     ...pure.map((each) => [each, each] as const),
-    [process, Object.create(idle, { env: { value: process.env } })],
-    [process.env, process.env],
+    [process, Object.create(idle, { env: { value: env } })],
+    [process.env, env],
     [Date, stoppedDate],
   ]);
 }
@@ -86,6 +93,7 @@ export class Copier {
 
   /** Each copy starts with the original's counters, and replaces the last one. Most parts are copied at their first use. */
   freshCopy<T>(value: T): T {
+    clockReads = 0;
     if (this.#compiled.size <= renewedFunctionsMax) this.#copies.clear();
     return this.#copy(value) as T;
   }

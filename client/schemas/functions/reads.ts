@@ -14,21 +14,34 @@ import { unpackRows } from '../../wire/messages/packed-rows.ts';
 import type { PackedRows } from '../../wire/messages/range-messages.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
-import { knownRecord, lastStored, readCopy } from '../records.ts';
-import { isRefused, openFunctions, otherFunctionError } from './recorded.ts';
+import { knownRecord, lastStored, readCopy, readLocalCopy } from '../records.ts';
+import { isOther, mayWrite, openFunctions, otherFunctionError, type Finding } from './recorded.ts';
+import { rowVersionOf } from '../../keys/row-version.ts';
 
 export type ReadCalls = OperationOptions & { readonly staleMs?: number | undefined };
 
-/** A local read must also work without a majority, so it waits no longer than this for the record. */
-const localWaitMs = 250;
-/** If the record lacks the function, as after an import without a definition, or if a local read could not get it. */
+/** While the record lacks a function. */
 const askEveryMs = 1_000;
-const nextRequests = new WeakMap<Router, Map<string, number>>();
 
-/** False if the handle may decode any row of the space at once. */
-export function needsCheck(router: Router, space: SpaceDefinition | undefined): boolean {
+interface Memory {
+  readonly nextRequests: Map<string, number>;
+  readonly localCopies: Map<string, SpaceRecord>;
+}
+
+const memories = new WeakMap<Router, Memory>();
+
+function memoryOf(router: Router): Memory {
+  if (!memories.has(router)) memories.set(router, { nextRequests: new Map(), localCopies: new Map() });
+  return memories.get(router) as Memory;
+}
+
+const mayMisread = ({ likeness }: Finding): boolean => likeness !== 'alike';
+
+/** False if the handle may decode any current row of the space at once, or with `isPast` any row that it has ever had. */
+export function needsCheck(router: Router, space: SpaceDefinition | undefined, isPast = false): boolean {
   if (space?.versioning === undefined || space.versioning.conversions.length === 0) return false;
-  return openFunctions(space, knownRecord(router, space.name) ?? noSpaceRecord).length > 0;
+  const open = openFunctions(space, knownRecord(router, space.name) ?? noSpaceRecord);
+  return isPast ? open.length > 0 : open.some(mayMisread);
 }
 
 /** For rows that have been through the functions up to `last`. @throws (rejects with) DtpError `space-outdated`. */
@@ -38,36 +51,75 @@ export async function checkFunctions(
   last: number,
   calls: ReadCalls = {},
 ): Promise<void> {
-  const isLocal = (calls.staleMs ?? 0) > 0;
-  const openIn = (record: SpaceRecord = noSpaceRecord): ReturnType<typeof openFunctions> =>
-    openFunctions(space, record).filter(({ version }) => version <= last);
-  let open = openIn(isLocal ? lastStored(router, space.name)?.record : knownRecord(router, space.name));
-  if (open.length === 0) return;
-  const [next, name] = [nextRequests.get(router) ?? new Map<string, number>(), `${last} ${isLocal} ${space.name}`];
-  nextRequests.set(router, next);
-  if (!open.some(isRefused) && router.nowMs() < (next.get(name) ?? 0)) return;
-  try {
-    open = openIn((await readCopy(router, space.name, isLocal ? { ...calls, timeoutMs: localWaitMs } : calls)).record);
-  } catch (error) {
-    if (!isLocal || !(error instanceof DtpError) || error.code === 'cancelled') throw error;
+  const openIn = (record: SpaceRecord = noSpaceRecord): Finding[] =>
+    openFunctions(space, record).filter((each) => each.version <= last && mayMisread(each));
+  if (openIn(knownRecord(router, space.name)).length === 0) return;
+  if ((calls.staleMs ?? 0) > 0) {
+    // A local read must work without a majority, and any copy that has the functions will do.
+    const { localCopies } = memoryOf(router);
+    if ([lastStored(router, space.name)?.record, localCopies.get(space.name)].some((each) => openIn(each).length === 0))
+      return;
+    localCopies.set(space.name, await readLocalCopy(router, space.name, calls));
+    if (openIn(localCopies.get(space.name)).length === 0) return;
   }
-  const refused = open.find(isRefused);
-  if (refused !== undefined) throw otherFunctionError(space, refused);
-  if (open.length > 0) next.set(name, router.nowMs() + askEveryMs);
+  await refuseAny(router, space, `to ${last}`, openIn, isOther, calls);
 }
 
-/** Call it between reading values and decoding them. */
-export async function checkValues(
+/** Other code may write once no row needs its function. So it must not convert an older row from the history either. */
+async function checkConversion(
   router: Router,
-  rows: Iterable<readonly [SpaceDefinition | undefined, unknown]>,
-  calls?: ReadCalls,
+  space: SpaceDefinition,
+  from: number,
+  calls: ReadCalls = {},
 ): Promise<void> {
-  const lastFunctions = new Map<SpaceDefinition, number>();
-  for (const [space, value] of rows)
-    if (space !== undefined && needsCheck(router, space))
-      lastFunctions.set(space, Math.max(lastFunctions.get(space) ?? 1, schemaVersionOf(value as Value).oldestReader));
-  for (const [space, last] of lastFunctions) await checkFunctions(router, space, last, calls);
+  if ((calls.staleMs ?? 0) > 0) return;
+  const openIn = (record: SpaceRecord = noSpaceRecord): Finding[] =>
+    openFunctions(space, record).filter(({ version }) => version > from);
+  try {
+    await refuseAny(router, space, `from ${from}`, openIn, mayWrite, calls);
+  } catch (error) {
+    // Below feature level 6, no space has a record.
+    if (!(error instanceof DtpError) || error.code !== 'not-supported') throw error;
+  }
 }
+
+async function refuseAny(
+  router: Router,
+  space: SpaceDefinition,
+  question: string,
+  openIn: (record?: SpaceRecord) => Finding[],
+  isRefused: (finding: Finding) => boolean,
+  calls: ReadCalls,
+): Promise<void> {
+  const [{ nextRequests }, name] = [memoryOf(router), `${question} ${space.name}`];
+  const known = openIn(knownRecord(router, space.name));
+  if (known.length === 0 || (!known.some(isRefused) && router.nowMs() < (nextRequests.get(name) ?? 0))) return;
+  const open = openIn((await readCopy(router, space.name, calls)).record);
+  const refused = open.find(isRefused);
+  if (refused !== undefined) throw otherFunctionError(space, refused);
+  if (open.length > 0) nextRequests.set(name, router.nowMs() + askEveryMs);
+}
+
+type Values = readonly (readonly [SpaceDefinition | undefined, unknown])[];
+
+/** Call it between reading values and decoding them. `isPast`: they may be from before a migration that has finished. */
+export async function checkValues(router: Router, rows: Values, calls?: ReadCalls, isPast = false): Promise<void> {
+  const lastFunctions = new Map<SpaceDefinition, Set<number>>();
+  for (const [space, value] of rows)
+    if (space !== undefined && value && needsCheck(router, space, isPast))
+      lastFunctions.set(
+        space,
+        (lastFunctions.get(space) ?? new Set<number>()).add(schemaVersionOf(value as Value).oldestReader),
+      );
+  for (const [space, versions] of lastFunctions) {
+    await checkFunctions(router, space, Math.max(...versions), calls);
+    if (isPast) await checkConversion(router, space, Math.min(...versions), calls);
+  }
+}
+
+/** For a row that was read with a plain key, and that the caller converts itself. */
+export const checkRow = (router: Router, space: SpaceDefinition, row: object): Promise<void> =>
+  checkFunctions(router, space, rowVersionOf(row).oldestReader);
 
 /** Passes a page on when its rows may be decoded. */
 export function checkedPage<Page extends { readonly rows: PackedRows }>(
@@ -76,7 +128,7 @@ export function checkedPage<Page extends { readonly rows: PackedRows }>(
   reading: Promise<Page>,
   calls?: ReadCalls,
 ): Promise<Page> {
-  if (![space, ...(tenant?.spaces.values() ?? [])].some((each) => needsCheck(router, each))) return reading;
+  if (![space, ...(tenant?.spaces.values() ?? [])].some((each) => needsCheck(router, each, true))) return reading;
   return reading.then(async (page) => {
     const cells = unpackRows(page.rows);
     const spaceAt = (i: number): SpaceDefinition | undefined =>
@@ -85,6 +137,7 @@ export function checkedPage<Page extends { readonly rows: PackedRows }>(
       router,
       Array.from({ length: cells.length / 3 }, (_, i) => [spaceAt(3 * i), cells[3 * i + 2]] as const),
       calls,
+      true,
     );
     return page;
   });

@@ -4,56 +4,68 @@ import type { RecordedFunction, SpaceRecord } from '../../formats/space-record.t
 import type { SpaceDefinition } from '../../keys/space.ts';
 import type { Conversion, Versioning } from '../../keys/versions.ts';
 import type { OperationOptions } from '../../options.ts';
-import type { DtpError } from '../../wire/errors.ts';
+import { DtpError } from '../../wire/errors.ts';
 import { oldestRowOf, outdated } from '../compatibility.ts';
 import { changeRecord, recordFor } from '../records.ts';
 import { identityOf, type Likeness } from './identity.ts';
+import { inspect } from '../../inspect.ts';
 
-/** The record keeps this many accepted functions of one version. */
-const variantsMax = 3;
+/** Of one version, the record keeps this many functions with their hashes, and this many names without. */
+const [variantsMax, namesMax] = [3, 8];
 
 export interface Finding extends Conversion {
   readonly likeness: Likeness | 'unrecorded' | 'other history';
+  /** No stored row needs the function. */
+  readonly isUsedUp: boolean;
 }
 
-function likenessOf({ version, previous, convert }: Conversion, record: SpaceRecord): Finding['likeness'] {
-  const [recorded, oldestRow] = [
-    record.functions?.filter((each) => each.version === version) ?? [],
-    oldestRowOf(record),
-  ];
-  if (recorded.length === 0) return 'unrecorded';
-  // A row names only its last function. One that is used up may have been deleted, which other checks deal with.
-  const related = recorded.filter(
-    (each) => each.previous === previous || (each.previous > previous && each.previous <= oldestRow),
-  );
-  const found = related.map((each) => identityOf(convert).likenessTo(each, version <= oldestRow));
-  return found.includes('same') ? 'same' : (found.at(-1) ?? 'other history');
+export const nameOf = ({ version, previous, convert }: Conversion): string =>
+  `${version}-${identityOf(convert).nameAfter(previous)}`;
+export const isFunctionName = (name: string): boolean => /^[1-9]\d{0,4}-[\da-f]{12}(?:\.[\da-f]{6})?$/.test(name);
+export const functionNamed = (name: string): RecordedFunction => ({ version: Number.parseInt(name, 10), name });
+/** If the code of one hides nothing, the other differs from it only in side effects. */
+export const isSameName = (a: string, b: string): boolean => a === b || a.startsWith(`${b}.`) || b.startsWith(`${a}.`);
+
+function likenessOf(conversion: Conversion, record: SpaceRecord): Finding['likeness'] {
+  const { version, previous, convert } = conversion;
+  const found = (record.functions ?? [])
+    .filter((each) => each.version === version)
+    .map(({ name, hashes }): Finding['likeness'] => {
+      if (hashes === undefined) return isSameName(name, nameOf(conversion)) ? 'same' : 'unproven';
+      // A row names only its last function. One that is used up may have been deleted, which other checks deal with.
+      const isRelated =
+        hashes.previous === previous || (hashes.previous > previous && hashes.previous <= oldestRowOf(record));
+      return isRelated ? identityOf(convert).likenessTo(hashes) : 'other history';
+    });
+  return found.includes('same') ? 'same' : found.includes('alike') ? 'alike' : (found[0] ?? 'unrecorded');
 }
 
 const findings = new WeakMap<SpaceRecord, WeakMap<Versioning, readonly Finding[]>>();
 const none: readonly Finding[] = [];
 
-/** The functions of the definition that are not known to fit the stored rows, in ascending order. */
+/** The functions of the definition that are not known to be the recorded ones, in ascending order. */
 export function openFunctions({ versioning }: SpaceDefinition, record: SpaceRecord): readonly Finding[] {
   if (versioning === undefined || versioning.conversions.length === 0) return none;
   let open = findings.get(record)?.get(versioning);
   if (open !== undefined) return open;
   open = versioning.conversions
-    .map((each) => ({ ...each, likeness: likenessOf(each, record) }))
-    .filter(({ likeness }) => likeness !== 'same' && likeness !== 'corrected');
+    .map((each) => ({ ...each, likeness: likenessOf(each, record), isUsedUp: each.version <= oldestRowOf(record) }))
+    .filter(({ likeness }) => likeness !== 'same');
   findings.set(record, (findings.get(record) ?? new WeakMap()).set(versioning, open));
   return open;
 }
 
-export const isRefused = ({ likeness }: Finding): boolean => likeness !== 'unrecorded';
-const nameOf = ({ version, convert }: Conversion): string => `${version}-${identityOf(convert).name}`;
+export const isOther = ({ likeness }: Finding): boolean => likeness !== 'unrecorded';
+/** A program may store any row that it has converted, so other code writes only when there is nothing left to convert. */
+export const mayWrite = ({ likeness, isUsedUp }: Finding): boolean => likeness === 'alike' && isUsedUp;
+const isRefused = (finding: Finding): boolean => isOther(finding) && !mayWrite(finding);
 
 export function otherFunctionError(space: SpaceDefinition, finding: Finding): DtpError {
   const [{ version, likeness }, name] = [finding, nameOf(finding)];
   const how =
     likeness === 'different'
       ? 'gives other results'
-      : likeness === 'unproven'
+      : likeness !== 'other history'
         ? 'has other code or constants'
         : 'follows other functions';
   const advice =
@@ -80,15 +92,26 @@ function withFunctions(
   accepted: readonly string[],
 ): SpaceRecord | undefined {
   requireSameFunctions(space, record, accepted);
-  const { conversions, oldestCompared } = space.versioning as Versioning;
-  const added = conversions
-    .filter((each) => likenessOf(each, record) !== 'same')
-    .map(({ version, previous, convert }): RecordedFunction => ({ version, previous, ...identityOf(convert).hashes }));
-  if (added.length === 0) return undefined;
-  const functions = [...(record.functions ?? []), ...added].filter(
-    ({ version }, i, all) =>
-      version >= oldestCompared && all.slice(i).filter((each) => each.version === version).length <= variantsMax,
-  );
+  const { oldestCompared } = space.versioning as Versioning;
+  const own = openFunctions(space, record)
+    .filter((each) => !isOther(each) || accepted.includes(nameOf(each)))
+    .map((each) => ({
+      ...functionNamed(nameOf(each)),
+      hashes: { ...identityOf(each.convert).hashes, previous: each.previous },
+    }));
+  const known = [...(record.functions ?? []), ...own];
+  // Those of another build, or of a file.
+  const others = [...new Set(accepted.filter(isFunctionName))]
+    .map(functionNamed)
+    .filter(
+      ({ version, name }) =>
+        known.some((each) => each.version === version) && !known.some((each) => each.name === name),
+    );
+  if (own.length + others.length === 0) return undefined;
+  const functions = [...known, ...others].filter(({ version, hashes }, i, all) => {
+    const later = all.slice(i).filter((each) => each.version === version && !each.hashes === !hashes);
+    return version >= oldestCompared && later.length <= (hashes ? variantsMax : namesMax);
+  });
   return { ...record, functions };
 }
 
@@ -96,11 +119,21 @@ function withFunctions(
 export async function recordForWrite(router: Router, space: SpaceDefinition, known: SpaceRecord): Promise<void> {
   const record = openFunctions(space, known).some(isRefused) ? await recordFor(router, space) : known;
   requireSameFunctions(space, record);
-  if (openFunctions(space, record).length === 0) return;
-  await changeRecord(router, space.name, (now) => withFunctions(space, now, []), { onlyNewFunctions: true });
+  const unrecorded = openFunctions(space, record).find((each) => !isOther(each));
+  if (unrecorded === undefined) return;
+  try {
+    await changeRecord(router, space.name, (now) => withFunctions(space, now, []), { onlyNewFunctions: true });
+  } catch (error) {
+    if (!(error instanceof DtpError) || error.code !== 'not-allowed' || router.settings.readOnly === true) throw error;
+    // The owner of the space may have recorded it since `known` was read.
+    if (withFunctions(space, await recordFor(router, space), []) === undefined) return;
+    const advice = 'Run db.migrate(space) as a user with rights on the whole space.';
+    const problem = `This user may not record the function for version ${unrecorded.version} of space ${inspect(space.name)}`;
+    throw new DtpError(error.code, `${problem}, which binds all its writers. ${advice}`, { space: space.name, advice });
+  }
 }
 
-/** Also records corrected and `accepted` functions. @throws (rejects with) DtpError `space-outdated`. */
+/** Also records the `accepted` functions. @throws (rejects with) DtpError `space-outdated`. */
 export async function recordForMigration(
   router: Router,
   space: SpaceDefinition,

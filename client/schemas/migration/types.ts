@@ -16,7 +16,7 @@ export interface MigrateOptions extends OperationOptions {
   sameIndexes?: boolean | undefined;
   /**
    * Confirms that the stored data is right for functions that differ from the recorded ones. The error that refuses a function gives
-   * its name, which changes with each edit. Default: none.
+   * its name, which changes with each edit. It may be the function of another build, or of an export. Default: none.
    */
   acceptFunctions?: readonly string[] | undefined;
   /** Called after each step, and once a second during the check that comes first. By default nothing is reported. */

@@ -24,7 +24,7 @@ const first = space('price', { version: 1 });
 
 describe('the comparison of two functions', () => {
   const accepts = (recorded, later, isUsedUp = false) =>
-    ['same', 'corrected'].includes(identityOf(later).likenessTo(identityOf(recorded).hashes, isUsedUp));
+    ['same', isUsedUp && 'alike'].includes(identityOf(later).likenessTo(identityOf(recorded).hashes));
   const counting =
     (calls, rate = 100) =>
     (o) => (calls++, { ...o, price: o.price * rate });
@@ -76,8 +76,8 @@ describe('the comparison of two functions', () => {
     ['a schema', parsing(100), parsing(100)],
     ['a bound function', times.bind(null, 100), times.bind(null, 100)],
     ['the clock and chance', stamping([]), stamping([1])],
-    ['other words', inCents, ({ price: euros, ...rest }) => ({ price: 100 * euros, ...rest })],
-    ['an assignment', inCents, (o) => ((o.price *= 100), o)],
+    ['a log of the key', (o, [, id]) => (console.log(id), { ...o, price: o.price * 100 }), inCents],
+    ['a wrapper for all arguments', (...all: [unknown]) => (console.log('row'), inCents(...all)), inCents],
   ])('accepts %s', (_, a, b) => {
     expect([accepts(a, b), accepts(b, a), accepts(a, b, true), accepts(b, a, true)]).not.toContain(false);
   });
@@ -110,19 +110,11 @@ describe('the comparison of two functions', () => {
     expect([accepts(inCents, later), accepts(inCents, later, true), accepts(later, inCents)]).not.toContain(true);
   });
 
-  it('accepts a correction for rows on which the function threw, if the others keep their results', () => {
-    const trimming = (o) => ({ ...o, name: o.name.trim() });
-    expect(accepts(trimming, (o) => ({ ...o, name: (o.name ?? 'nobody').trim() }))).toBe(true);
-    expect(accepts(trimming, (o) => ({ ...o, name: o.name ?? 'nobody' }))).toBe(false);
-    const strict = (o) => {
-      if (o.price === 'free') throw new Error('no number');
-      return inCents(o);
-    };
-    expect(accepts(strict, (o) => ({ ...o, price: o.price === 'free' ? 0 : o.price * 100 }))).toBe(true);
-    expect(accepts(strict, tagged)).toBe(false);
-  });
-
   it.each([
+    [inCents, ({ price: euros, ...rest }) => ({ price: 100 * euros, ...rest })],
+    [inCents, (o) => ((o.price *= 100), o)],
+    [(o) => ({ n: Math.round(o.n * 100) }), (o) => ({ n: Math.floor((o.n ?? 0) * 100) })],
+    [(o) => ({ ...o, n: o.n * 100 }), (o) => ({ n: o.n * 100 })],
     [withLibrary((text) => text.trim()), withLibrary((text) => text.replace(/^\s+|\s+$/g, ''))],
     [inCents, (o) => Object.assign({}, o, { price: Math.round(o.price * 10 * 10) })],
     [inCents, (o) => ({ name: o.name, price: o.price / 0.01 })],
@@ -130,7 +122,7 @@ describe('the comparison of two functions', () => {
     expect([accepts(a, b), accepts(a, b, true)]).toEqual([false, true]);
   });
 
-  it('accepts a minified build', () => {
+  it('accepts a build with inlined helpers once no row needs it', () => {
     const contents = `const rates = { EUR: 100, JPY: 1 }; let calls = 0;
       function cents(amount, currency) { if (typeof amount === 'undefined') return 0;
         return Math.round(amount * (rates[currency] ?? 100)); }
@@ -148,7 +140,7 @@ describe('the comparison of two functions', () => {
       new Function('module', text)(module);
       return module.exports;
     });
-    expect([accepts(source, built), accepts(built, source)]).toEqual([true, true]);
+    expect([accepts(source, built, true), accepts(built, source, true)]).toEqual([true, true]);
   });
 
   it('calls only a copy', () => {
@@ -156,6 +148,17 @@ describe('the comparison of two functions', () => {
     onTestFinished(() => log.mockRestore());
     expect(accepts(wrapped(logging, state), wrapped(tagged, state))).toBe(false);
     expect([state, log.mock.calls]).toEqual([{ keys: [], calls: 0 }, []]);
+  });
+
+  it('gets results from a function that waits for the clock, and keeps it from setting the environment', () => {
+    const slow = (o) => {
+      process.env['DTP_TEST_CONVERTED'] = 'yes';
+      const end = Date.now() + 2;
+      while (Date.now() < end);
+      return inCents(o);
+    };
+    expect(identityOf(slow).hashes.results).toBe(identityOf(inCents).hashes.results);
+    expect(process.env['DTP_TEST_CONVERTED']).toBeUndefined();
   });
 
   it('tells helpers apart in a runtime without an inspector', () => {
@@ -273,31 +276,75 @@ it('asks for the record once', () =>
     expect(lastStored(routerOf(other), 'price')).toBe(known);
   }));
 
-it('lets the role of one tenant record a function, and change nothing else', () => {
+it('lets other code with equal results convert no row that it could store, until any program confirms it', () =>
+  onOneNode(async ({ db, cluster }) => {
+    const [rounding, cutting] = [price((n) => Math.round(n * 100)), price((n) => Math.floor(n * 100))];
+    const other = await cluster.connect();
+    const { version: at } = await db.set(first(1), 0.29);
+    await db.set(rounding(2), 5);
+    expect(await other.get(cutting(2))).toBe(5);
+    await expect(other.set(cutting(3), 5)).rejects.toMatchObject(refused);
+    const error = await other.migrate(cutting).catch((each) => each);
+    expect(error).toMatchObject(refused);
+
+    await db.migrate(rounding);
+    await other.migrate(cutting);
+    await other.set(cutting(3), await other.get(cutting(1)));
+    expect((await other.list(cutting).toArray()).map(({ value }) => value)).toEqual([29, 5, 29]);
+    const past = await (await cluster.connect()).snapshot({ at });
+    for (const read of [() => past.get(cutting(1)), () => past.getMany([cutting(1)]), () => past.list(cutting).toArray()])
+      await expect(read()).rejects.toMatchObject(refused);
+
+    await db.migrate(rounding, { acceptFunctions: [error.details.function] });
+    expect(await past.get(cutting(1))).toBe(28);
+  }));
+
+it('checks a local read without a majority', () =>
+  run(
+    async ({ db, cluster, sleep }) => {
+      const [reader, local] = [await cluster.connect(), { staleMs: 60_000 }];
+      await db.set(price(tagged)(1), { price: 3 });
+      await reader.get(['price', 1], local);
+      await sleep(2_000);
+      cluster.crash('n1');
+      cluster.crash('n2');
+      await sleep(2_000);
+      expect(await reader.get(price(tagged)(1), local)).toEqual({ price: 3 });
+      await expect(reader.get(price(inCents)(1), local)).rejects.toThrow();
+    },
+    { nodes: 3 },
+  ));
+
+it('does not let one tenant choose the function of all', () => {
   const read = [tenant('org')('acme')];
   const define = (convert?) =>
     tenant('org').space('price', convert ? { version: 2, migrations: { 2: convert } } : { version: 1 });
   return onOneNode(
     async ({ db, cluster }) => {
-      const [ann, bob] = [await cluster.connect({ user: 'ann' }), await cluster.connect({ user: 'bob' })];
+      const ann = await cluster.connect({ user: 'ann' });
       await db.migrate(define());
-      await ann.set(define(tagged).in('acme')(1), { price: 3 });
-      await expect(db.migrate(define(inCents))).rejects.toMatchObject(refused);
-      await expect(bob.get(define(inCents).in('acme')(1))).rejects.toMatchObject(refused);
-      const replace = (handle) =>
-        changeRecord(
-          routerOf(handle),
-          'org/price',
-          (now) => ({ ...now, version: 9, functions: [{ ...now.functions[0], code: '' }] }),
-          { onlyNewFunctions: true },
-        );
-      const before = await readRecord(routerOf(db), 'org/price');
-      expect(await replace(ann)).toEqual(before);
-      await expect(replace(bob)).rejects.toMatchObject({ code: 'not-allowed' });
+      await expect(ann.set(define(tagged).in('acme')(1), { price: 3 })).rejects.toThrow('Run db.migrate');
+      await db.migrate(define(inCents));
+      await ann.set(define(inCents).in('acme')(1), { price: 300 });
+      await expect(ann.get(define(tagged).in('acme')(1))).rejects.toMatchObject(refused);
     },
-    { roles: { writer: { read, write: read }, reader: { read } }, users: { ann: ['writer'], bob: ['reader'] } },
+    { roles: { writer: { read, write: read } }, users: { ann: ['writer'] } },
   );
 });
+
+it('lets the writer of all plain keys record a function, and change nothing else', () =>
+  onOneNode(
+    async ({ db, cluster }) => {
+      const ann = await cluster.connect({ user: 'ann' });
+      await db.migrate(first);
+      await ann.set(price(tagged)(1), { price: 3 });
+      await expect(db.migrate(price(inCents))).rejects.toMatchObject(refused);
+      const before = await readRecord(routerOf(db), 'price');
+      const replace = (now) => ({ ...now, version: 9, functions: [{ version: 2, name: '' }] });
+      expect(await changeRecord(routerOf(ann), 'price', replace, { onlyNewFunctions: true })).toEqual(before);
+    },
+    { roles: { writer: { read: [['price']], write: [['price']] } }, users: { ann: ['writer'] } },
+  ));
 
 it('restores the functions with the rows', async () => {
   const backup = await inCluster(async ({ db, raw }) => {

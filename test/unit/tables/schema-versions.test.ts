@@ -30,6 +30,19 @@ test('converts each row once, and writes only with the definition', () =>
     await expect(amounts(bare)).rejects.toMatchObject({ code: 'space-outdated' });
   }));
 
+test('refuses an item as soon as another function has converted it', () =>
+  scenario(async ({ db, cluster }) => {
+    await db.set(['things', 'a'], { amount: 3 });
+    await apiOf(db).create();
+    const check = { TableName: 'things', Key: item({ id: 'a' }), ConditionExpression: 'attribute_exists(amount)' };
+    const calls = [amounts, (api) => api.get('a'), (api) => api.call('TransactWriteItems', { TransactItems: [{ ConditionCheck: check }] })];
+    const apis = await Promise.all(calls.map(async () => apiOf(await cluster.connect(), inCents)));
+    for (const [i, call] of calls.entries()) await call(apis[i]);
+    const other = space('things', Thing, { version: 2, migrations: { 2: (thing) => ({ ...thing, kind: 'new' }) } });
+    await db.set(other('a'), { amount: 3 });
+    for (const [i, call] of calls.entries()) await expect(call(apis[i])).rejects.toThrow('function for version 2');
+  }));
+
 test('builds, migrates and deletes the indexes of a table while a version is in force', () =>
   scenario(async ({ db }) => {
     const inEuros = space('things', Thing, { version: 1 });
