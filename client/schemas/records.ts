@@ -78,9 +78,9 @@ export async function readLocalCopy(
 ): Promise<SpaceRecord> {
   const id = spaceIdOf(name);
   const compose = (request: number): SpaceRequest => addNames([Tag.spaceWanted, request, id], { isLocal: true });
-  return decodeSpaceRecord(
-    fieldsOf(await askAboutSpace(router, id, { timeoutMs, signal }, (ask) => ask(compose), true)).record,
-  );
+  const nearest = router.nearestFor(router.partitionOf(spaceKeyPrefix + id), null);
+  const answer = await askAboutSpace(router, id, { timeoutMs, signal }, (ask) => ask(compose), true, nearest);
+  return decodeSpaceRecord(fieldsOf(answer).record);
 }
 
 /** The record as writers need it. Those of a tenant must not depend on the replica group that stores it. */
@@ -139,6 +139,7 @@ export function askAboutSpace<R>(
   options: OperationOptions,
   work: (ask: Ask) => Promise<R>,
   asksAnyNode = false,
+  first: Peer | null = null,
 ): Promise<R> {
   const attemptMsMax = attemptShare * timeoutMsOf(options.timeoutMs, router.settings.timeoutMs);
   return retryRequest(router, options, ({ failures, inTime }) => {
@@ -147,7 +148,7 @@ export function askAboutSpace<R>(
       ? router.members.map(({ peer }) => peer).filter((peer) => peer.takesWork && !live.includes(peer))
       : [];
     const peers = live.length + others.length > 0 ? [...live, ...others] : router.members.map(({ peer }) => peer);
-    const peer = peers[failures % peers.length] as Peer;
+    const peer = (failures === 0 ? first : null) ?? (peers[failures % peers.length] as Peer);
     return work((compose) => {
       const attempt = inTime(peers.length > 1 ? attemptMsMax : Infinity);
       const call = new NodeCall<SpaceIs>(router, attempt, peer.id, compose, Tag.spaceIs, null);

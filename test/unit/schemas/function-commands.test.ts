@@ -15,7 +15,11 @@ it.each([
   ['jsonl', "tenant('org').space"],
   ['backup', "tenant('org').space"],
 ])('the rows of another function in a %s of a %s need a confirmation', async (format, define) => {
-  const [source, same, other] = [await using(rounding, define), await using(rounding, define), await using(cutting, define)];
+  const [source, same, other] = [
+    await using(rounding, define),
+    await using(rounding, define),
+    await using(cutting, define),
+  ];
   const keyIn = ({ app }) => (define === 'space' ? app.price(1) : app.price.in('acme')(1));
   const file = source.file(`rows.${format}`);
   await source.db.set(keyIn(source), 29);
@@ -51,7 +55,8 @@ it('other code converts no old row after the migration, until it is confirmed', 
   expect(await defined('delete', '["price",1]')).toMatchObject({ code: 0 });
   const past = ['--space', 'price', '--at', String(version)];
   const load = ['import', write('old.jsonl', '{"key":["price",1],"value":0.29}'), '--schema-version', '1'];
-  for (const command of [load, ['restore-keys', ...past], ['export', ...past]]) expect(await defined(...command)).toMatchObject(refused);
+  for (const command of [load, ['restore-keys', ...past], ['export', ...past]])
+    expect(await defined(...command)).toMatchObject(refused);
   await defined('migrate', ...confirmation(await defined(...load)));
   await defined(...load);
   expect(await db.get(app.price(1))).toBe(28);

@@ -7,6 +7,7 @@ import { z } from 'zod';
 import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { open, space, tenant } from '../../../client/index.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { identityOf } from '../../../client/schemas/functions/identity.ts';
 import { changeRecord, lastStored, readRecord } from '../../../client/schemas/records.ts';
@@ -292,7 +293,11 @@ it('lets other code with equal results convert no row that it could store, until
     await other.set(cutting(3), await other.get(cutting(1)));
     expect((await other.list(cutting).toArray()).map(({ value }) => value)).toEqual([29, 5, 29]);
     const past = await (await cluster.connect()).snapshot({ at });
-    for (const read of [() => past.get(cutting(1)), () => past.getMany([cutting(1)]), () => past.list(cutting).toArray()])
+    for (const read of [
+      () => past.get(cutting(1)),
+      () => past.getMany([cutting(1)]),
+      () => past.list(cutting).toArray(),
+    ])
       await expect(read()).rejects.toMatchObject(refused);
 
     await db.migrate(rounding, { acceptFunctions: [error.details.function] });
@@ -306,8 +311,8 @@ it('checks a local read without a majority', () =>
       await db.set(price(tagged)(1), { price: 3 });
       await reader.get(['price', 1], local);
       await sleep(2_000);
-      cluster.crash('n1');
-      cluster.crash('n2');
+      const nearest = routerOf(reader).nearestFor(routerOf(reader).partitionOf(encodeKey(['price', 1])), null);
+      for (const node of ['n1', 'n2', 'n3']) if (node !== nearest.id) cluster.crash(node);
       await sleep(2_000);
       expect(await reader.get(price(tagged)(1), local)).toEqual({ price: 3 });
       await expect(reader.get(price(inCents)(1), local)).rejects.toThrow();

@@ -35,7 +35,11 @@ test('refuses an item as soon as another function has converted it', () =>
     await db.set(['things', 'a'], { amount: 3 });
     await apiOf(db).create();
     const check = { TableName: 'things', Key: item({ id: 'a' }), ConditionExpression: 'attribute_exists(amount)' };
-    const calls = [amounts, (api) => api.get('a'), (api) => api.call('TransactWriteItems', { TransactItems: [{ ConditionCheck: check }] })];
+    const calls = [
+      amounts,
+      (api) => api.get('a'),
+      (api) => api.send('TransactWriteItems', { TransactItems: [{ ConditionCheck: check }] }),
+    ];
     const apis = await Promise.all(calls.map(async () => apiOf(await cluster.connect(), inCents)));
     for (const [i, call] of calls.entries()) await call(apis[i]);
     const other = space('things', Thing, { version: 2, migrations: { 2: (thing) => ({ ...thing, kind: 'new' }) } });
