@@ -1,4 +1,5 @@
 /** Which node a request goes to; and what all calls of one database handle share. */
+import { WriteQueues } from './write-queues.ts';
 import { Cache } from '../transaction/cache.ts';
 import { CallTimers, type Watched } from './call-timers.ts';
 import { Connections } from './connections.ts';
@@ -52,6 +53,7 @@ export class Router {
   versionLead: VersionLead | null = null;
   /** What was learned before this count last rose may be of a cluster that has since been restored to an earlier time. */
   disconnections = 0;
+  readonly writeQueues = new WriteQueues();
   readonly #timers: CallTimers;
   readonly #connections: Connections;
   readonly #routes = new Routes((node) => this.#connections.peers.get(node)?.session ?? null);

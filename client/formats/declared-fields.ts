@@ -1,4 +1,5 @@
 /** The fields that a schema declares, as commits and the records of spaces state them in JSON (docs/how-features-work.md). */
+import { createHash } from 'node:crypto';
 import { types } from 'node:util';
 
 /** The kinds of objects and collections that a place can hold. Without any, the schema leaves the value there as it is. */
@@ -18,6 +19,8 @@ export interface UndeclaredField {
   readonly path: readonly unknown[];
   /** `partly` if only some variants declare it, and `loose` if the schema passes it through. */
   readonly kind: 'stripped' | 'loose' | 'partly' | 'unknown';
+  /** It is `loose`, but the schema checks its value, as with zod's `catchall`. */
+  readonly isChecked?: boolean;
 }
 
 export const shapeBytesMax = 16 * 1_024;
@@ -28,6 +31,9 @@ const depthMax = 100;
 const isObject = (value: unknown): value is Record<string, unknown> =>
   Object.prototype.toString.call(value) === '[object Object]';
 const has = (value: unknown, name: string): boolean => isObject(value) && Object.hasOwn(value, name);
+
+/** It has 30 bits, so that V8 keeps it as a small integer. */
+export const hashOfFields = (text: string): number => createHash('sha256').update(text).digest().readUInt32BE() >>> 2;
 
 /** Undefined if the text is malformed. */
 export function parseShape(text: unknown): Shape | undefined {
@@ -62,7 +68,12 @@ export function namesField(shape: Shape, path: readonly unknown[]): boolean {
     .some(({ fields }) => has(fields, path.at(-1) as string));
 }
 
+/** An object without named fields is a record, whose keys are data. */
+const catchesAll = ({ fields, each }: Variant, name: string): boolean =>
+  each !== undefined && fields !== undefined && !Object.hasOwn(fields, name) && Object.keys(fields).length > 0;
+
 function kindOf(shape: Shape, name: string): UndeclaredField['kind'] | undefined {
+  if (shape.every((variant) => catchesAll(variant, name))) return 'loose';
   if (shape.every((variant) => inside(variant, name) !== undefined)) return undefined;
   if (shape.some(({ unknown }) => unknown !== undefined)) return 'unknown';
   if (shape.some((variant) => inside(variant, name) !== undefined)) return 'partly';
@@ -94,7 +105,8 @@ export function undeclaredFields(
       if (found.length >= countMax) return;
       const [value, stays] = [before[name], after !== undefined && has(after, name)];
       const kind = stays || value === undefined ? undefined : kindOf(shape, name);
-      if (kind !== undefined) found.push({ path: [...path, name], kind });
+      if (kind !== undefined)
+        found.push({ path: [...path, name], kind, isChecked: shape.every((variant) => catchesAll(variant, name)) });
       if (typeof value === 'object' && !ArrayBuffer.isView(value))
         visit(shapeAt(shape, name), value, stays ? (after as typeof before)[name] : undefined, [...path, name]);
     }

@@ -101,7 +101,7 @@ export interface SpaceRecord {
   readonly states?: readonly RecordedState[];
   /** What the schema that put the version into force declares (declared-fields.ts), if that is anything and is known completely. */
   readonly fields?: string | undefined;
-  /** The same for the latest other schemas that have written since. Nodes add one before they store its rows. */
+  /** The same for the other schemas that have written since. Nodes add one before they store its rows. */
   readonly otherFields?: readonly string[] | undefined;
   /** The migration functions that rows may have been through. A version has several if the user has confirmed others. */
   readonly functions?: readonly RecordedFunction[];
@@ -132,13 +132,9 @@ export const recordedShape = ({ fields, otherFields = [] }: SpaceRecord): Shape 
 export const listsFields = ({ fields = noFields, otherFields }: SpaceRecord, text: string): boolean =>
   text === fields || otherFields?.includes(text) === true;
 
-/** Undefined if the record needs no change. The oldest schemas give way, and leave room for the rest of the record to grow. */
+/** Undefined if the record needs no change. */
 export function withFields(record: SpaceRecord, text: string): SpaceRecord | undefined {
-  if (listsFields(record, text)) return undefined;
-  const next = { ...record, otherFields: [...(record.otherFields ?? []), text] };
-  while (next.otherFields.length > 1 && encodeSpaceRecord(next).length > 0.8 * spaceRecordBytesMax)
-    next.otherFields.shift();
-  return next;
+  return listsFields(record, text) ? undefined : { ...record, otherFields: [...(record.otherFields ?? []), text] };
 }
 
 /** The name of a space as it stands in encoded keys, without the bytes that begin and end a string. */

@@ -25,9 +25,10 @@ export function withUnknownFields(
   stored: Uint8Array,
   value: Uint8Array,
   warn: (text: string) => void,
+  alsoUnknown: readonly FieldPath[],
 ): Uint8Array {
   try {
-    const merged = new ReplacedRow(key, stored).mergedWith(value, warn);
+    const merged = new ReplacedRow(key, stored).mergedWith(value, warn, alsoUnknown);
     return stamped(key, withExpiryOf(value, encodeValue(merged)), schemaVersionOf(stored));
   } catch (error) {
     throw withKey(error, key);
@@ -62,7 +63,7 @@ class ReplacedRow {
     this.#bytes = bytes;
   }
 
-  mergedWith(bytes: Uint8Array, warn: (text: string) => void): unknown {
+  mergedWith(bytes: Uint8Array, warn: (text: string) => void, alsoUnknown: readonly FieldPath[]): unknown {
     const stored = convertedOf(this.#key, this.#bytes);
     const visible = this.#read(decode(this.#bytes));
     if (visible === undefined)
@@ -70,6 +71,7 @@ class ReplacedRow {
     // A loose schema shows the program fields that it does not declare, and a blind write lacks them.
     const omitted = droppedFields(visible.value, decode(bytes)).filter((path) => !this.#declares(path));
     for (const path of omitted) this.#checkOmitted(path, visible.value, warn);
+    omitted.push(...alsoUnknown);
     return this.#putBack(
       bytes,
       { stored, visible: visible.value },
@@ -82,7 +84,10 @@ class ReplacedRow {
     const { fields } = omission;
     const unclear = fields.find(({ kind }) => kind === 'unknown');
     if (unclear !== undefined)
-      throw this.#cannotPutBack(unclear.path, 'the row does not fit the schema; delete it to replace it');
+      throw this.#cannotPutBack(
+        unclear.path,
+        'the row does not fit the schema; to replace it, delete it in an earlier transaction',
+      );
     const paths = fields.map(({ path }) => path);
     const whole = this.#putBack(
       bytes,

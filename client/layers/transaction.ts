@@ -191,7 +191,7 @@ export class Transaction extends CoreTransaction {
     warnIfBypassed(router, key);
     if (space === undefined) return;
     const value = change.kind === 'write' ? change.value : null;
-    checkWrite(router, writerOf(router, space), key, value);
+    checkWrite(router, writerOf(router, space), key, value, seen);
     if (isIndexed(key) || !claimAtOnce(router, this, key, value, seen)) completeBeforeCommit(this.db, this, key);
   }
 

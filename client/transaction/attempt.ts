@@ -48,6 +48,8 @@ export class Attempt<Tx> {
   holding: Holding | undefined;
   /** The commit was refused because of a hold that has lasted too long. @internal */
   metHold = false;
+  /** The call has its own position among the writes of its key (connection/write-queues.ts). @internal */
+  isQueued = false;
   /** The deadline or the caller ended the attempt. @internal */
   wasCutShort = false;
   /** Whether an error of the function is a conflict in another system, after which it runs again. @internal */

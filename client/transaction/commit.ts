@@ -19,6 +19,7 @@ import type { Answer, Exchange, Peer, Request } from '../connection/peer.ts';
 import { Reservation } from './reservation.ts';
 import { backoffMs, errorOf, isForOverload, remedyFor } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
+import type { QueuedWrite } from '../connection/write-queues.ts';
 import { encodeSharedBody, estimatedBytes } from '../wire/messages/codec.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -40,6 +41,8 @@ export interface Committer {
   aborted(answer: Aborted, reservation: Reservation | null, order: Order): void;
   /** Certainly not committed. */
   commitFails(error: DtpError): void;
+  /** A node is not ready for the commit. Returns what is to be called in place of `resend`. */
+  postponed?(resend: () => void): () => void;
 }
 
 /** `routing` and `waiting`, for its turn to be sent: there is no effect. From `sent` on there may be one. */
@@ -68,6 +71,7 @@ export class Commit implements Exchange {
   #peer: Peer | null = null;
   #request: Request | null = null;
   #timer: Timer | null = null;
+  #queued: QueuedWrite[] | undefined;
   #failures = 0;
   /** Its coordinator was chosen for being near, and may send it on to where contended keys meet. */
   #isNearby = false;
@@ -94,8 +98,32 @@ export class Commit implements Exchange {
     this.#reservation = reservation;
   }
 
-  start(): void {
-    if (!this.#router.holdsCommits) this.#route(null);
+  start(followsQueuedWrites = false): void {
+    if (this.#router.holdsCommits) return;
+    // The queued writes may themselves be waiting for this reservation or hold.
+    const holdsKeys = this.#reservation !== null || this.#order.hold?.release !== undefined;
+    if (followsQueuedWrites && !holdsKeys && !this.#router.writeQueues.isEmpty) this.#routeInOrder();
+    else this.#route(null);
+  }
+
+  #routeInOrder(): void {
+    const { writeQueues } = this.#router;
+    const keys = [...keysOf({ ...this.#order, reads: [] })];
+    if (!keys.some((key) => writeQueues.has(key))) return this.#route(null);
+    const queued = (this.#queued = [...new Set(keys)].map((key) => writeQueues.enter(key)));
+    let missing = queued.length;
+    const due = (): void => {
+      if (--missing > 0 || this.#queued === undefined) return;
+      this.#route(null);
+      this.#leaveQueues();
+    };
+    for (const write of queued) write.whenDue(this, true, due);
+  }
+
+  #leaveQueues(): void {
+    const queued = this.#queued;
+    this.#queued = undefined;
+    queued?.forEach((write) => write.leave());
   }
 
   get obstacle(): Obstacle | null {
@@ -116,6 +144,7 @@ export class Commit implements Exchange {
     this.#timer?.cancel();
     this.#request?.drop();
     this.#timer = this.#peer = this.#request = null;
+    this.#leaveQueues();
   }
 
   #route(avoid: Peer | null): void {
@@ -203,12 +232,11 @@ export class Commit implements Exchange {
     // The node's time starts when the request arrives, and a busy node is late to answer.
     const travelMs = Math.min(remainingMs / 2, answerMarginMsMin + 3 * (peer.session as Session).roundTripMs);
     const deadlineMs = Math.max(1, Math.floor(remainingMs - Math.max(marginMs, travelMs)));
-    const { operations } = this.#order;
+    const { operations, claims, fields } = this.#order;
     let message: Message =
       [Tag.commit, request, deadlineMs, number, this.#epoch, this.#protocol, lease, this.#wantsReservation, this.#body, operations];
     // Every write to a versioned space has claims, and `addNames` would copy the message.
-    if (this.#order.claims !== undefined) (message as unknown[]).push({ claims: this.#order.claims });
-    if (this.#order.fields !== undefined) message = addNames(message, { fields: this.#order.fields });
+    if (claims !== undefined) (message as unknown[]).push(fields === undefined ? { claims } : { claims, fields });
     if (this.#order.isBlind === true) message = addNames(message, { blind: true });
     if (this.#isNearby) message = addNames(message, { nearby: true });
     const waitsAfterMs = this.#committer.trace?.slowMs;
@@ -291,7 +319,8 @@ export class Commit implements Exchange {
     if (remedy === 'refresh') this.#router.refreshView(peer);
     if (isForOverload(answer)) return; // The node has used up the call's time.
     if (fieldsOf(answer).code === 'deadline-exceeded' && isTooLate(this.#router, this.#committer)) return; // The caller's deadline is next.
-    this.#later(() => this.#route(remedy === 'elsewhere' ? peer : null));
+    const resend = (): void => this.#route(remedy === 'elsewhere' ? peer : null);
+    this.#later((fieldsOf(answer).code === 'not-ready' ? this.#committer.postponed?.(resend) : undefined) ?? resend);
   }
 
   /** Asks the next node what became of the transaction. */

@@ -117,7 +117,7 @@ export interface Order {
   readonly level?: number;
   /** Flat: the name of a space, and the schema version in force that the writer's definition obeys. For one key, only the version. */
   readonly claims?: (string | number)[] | number;
-  readonly fields?: readonly string[] | undefined;
+  readonly fields?: readonly (string | number)[] | number | undefined;
   /** A row was read after its write, so the read does not mean that its fields were kept. */
   readonly isBlind?: boolean;
   /** Its values may replace rows of a higher schema version. */

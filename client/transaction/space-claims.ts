@@ -21,9 +21,8 @@ export class SpaceClaims {
   #tables: Set<string> | undefined;
   #turns: Map<string, number> | undefined;
   #hasTenants = false;
-  /** Flat: a space, and what a schema declares that writes it. */
-  readonly #fields: string[] = [];
-  #hasOtherFields = false;
+  /** Flat: a space, and what a schema declares that writes it, or the hash of that. */
+  readonly #fields: (string | number)[] = [];
   /** The writes that the client has not compared with their stored rows. */
   #blindWrites: Set<Key | undefined> | undefined;
 
@@ -55,9 +54,8 @@ export class SpaceClaims {
     this.#turns.set(space, Math.min(turn, this.#turns.get(space) ?? turn));
   }
 
-  addFields(space: string, text: string, isOther: boolean): void {
+  addFields(space: string, text: string | number): void {
     const fields = this.#fields;
-    this.#hasOtherFields ||= isOther;
     for (let i = 0; i < fields.length; i += 2) if (fields[i] === space && fields[i + 1] === text) return;
     fields.push(space, text);
   }
@@ -88,7 +86,7 @@ export class SpaceClaims {
 
   addTo(order: { claims?: unknown; fields?: unknown; isBlind?: boolean }, changes: readonly ChangedKey[]): void {
     order.claims = this.#flatFor(changes);
-    order.fields = this.#hasOtherFields ? this.#fields : undefined;
+    order.fields = this.#fields.length > 0 ? this.#fields : undefined;
     order.isBlind = changes.some(
       ({ read, value, changedAs }) => read === 'seen' && value !== null && this.isBlindWrite(changedAs),
     );

@@ -315,7 +315,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     if (!this.#footprint.hasChanges && !this.#footprint.hasReads) return this.#resolve(undefined);
     const commit = this.#commit('all');
     this.#phase = { at: 'committing', commit };
-    commit.start();
+    commit.start(this.#hooks?.isQueued !== true);
   }
 
   /**

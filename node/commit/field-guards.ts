@@ -1,5 +1,11 @@
 /** Keeps a blind write from erasing a stored field that its schema does not declare (docs/how-features-work.md). */
-import { parseShape, undeclaredFields, type Shape } from '../../client/formats/declared-fields.ts';
+import {
+  hashOfFields,
+  noFields,
+  parseShape,
+  undeclaredFields,
+  type Shape,
+} from '../../client/formats/declared-fields.ts';
 import type { SpaceRecord } from '../../client/formats/space-record.ts';
 import { DtpError } from '../../client/wire/errors.ts';
 import type { Value } from '../../client/wire/messages/transaction.ts';
@@ -25,6 +31,14 @@ export class Shapes {
     if (shape !== undefined) this.#byText.set(text, shape);
     return shape;
   }
+}
+
+const hashes = new WeakMap<SpaceRecord, number>();
+
+export function hashInForce(record: SpaceRecord): number {
+  let hash = hashes.get(record);
+  if (hash === undefined) hashes.set(record, (hash = hashOfFields(record.fields ?? noFields)));
+  return hash;
 }
 
 /** Whether a row can have a field that the schema in force does not declare. */

@@ -123,7 +123,8 @@ export class SchemaService implements SpaceRecords {
     if (this.#options.spaceRules.get(id) === undefined && this.#isFull) return tooManySpaces;
     if (!this.#raising.has(id)) {
       const next = withRows(this.#options.spaceRules.get(id)?.record ?? noSpaceRecord, version, fields);
-      if (encodeSpaceRecord(next).length > spaceRecordBytesMax) return recordIsFull;
+      // Schemas leave room for the migration that removes them.
+      if (encodeSpaceRecord(next).length > (fields === undefined ? 1 : 0.8) * spaceRecordBytesMax) return recordIsFull;
       const end = (): void => void this.#raising.delete(id);
       this.#raising.add(id);
       // The client repeats its commit, which starts this again after a failure.

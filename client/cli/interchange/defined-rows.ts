@@ -141,7 +141,7 @@ export class DefinedRows {
           // The row keeps fields that its schema does not declare, as if it were written without one.
           const space = spaceOf(key);
           if (value !== null && space?.versioning !== undefined && strippedFieldsOf(key, value).length > 0)
-            tx.footprint.claims.addFields(space.name, noFields, true);
+            tx.footprint.claims.addFields(space.name, noFields);
           return true;
         }),
       );

@@ -4,10 +4,13 @@
  */
 import type { Router } from '../../connection/routing.ts';
 import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
+import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import type { TransactionOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
+import { knownRecord } from '../../schemas/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
+import { knownAdmission } from '../versions/admission.ts';
 import { isIndexed } from './maintenance.ts';
 
 /** By handle and key: resolves when all writes so far have ended. */
@@ -21,12 +24,24 @@ export function writeInOrder<R>(
   options: TransactionOptions,
 ): Promise<R> {
   if (isIndexed(key)) return afterEarlierWrites(db, key, write, options);
-  const previous = lastWrites.get(routerOf(db))?.get(encodeKey(key));
-  return db.transaction(previous === undefined ? write : (tx) => previous.then(() => write(tx)), options);
+  const [router, space] = [routerOf(db), spaceOf(key)];
+  if (space?.versioning === undefined || isMigrated(router, space)) return db.transaction(write, options);
+  // It may wait for its admission, or run again after a refusal.
+  const queued = router.writeQueues.enter(encodeKey(key));
+  const due = new Promise<void>((resolve) => queued.whenDue('transaction', true, resolve));
+  const whenDue = (tx: Transaction): Promise<R> => {
+    tx.attempt().isQueued = true;
+    return due.then(() => write(tx));
+  };
+  return db.transaction(whenDue, options).finally(() => queued.leave());
 }
 
-/** Like `writeInOrder`, but later writes wait for this one even if the key has no indexes. */
-export function afterEarlierWrites<R>(
+function isMigrated(router: Router, space: SpaceDefinition): boolean {
+  const isInForce = knownAdmission(router, space)?.claim === space.versioning?.version;
+  return isInForce && knownRecord(router, space.name)?.migration === null;
+}
+
+function afterEarlierWrites<R>(
   db: Handle,
   key: Key,
   write: (tx: Transaction) => R | Promise<R>,

@@ -1,6 +1,6 @@
 /** Decides whether a versioned definition may write, and what its commits claim. It asks once for each version in force. */
 import type { Router } from '../../connection/routing.ts';
-import { noFields } from '../../formats/declared-fields.ts';
+import { hashOfFields, noFields } from '../../formats/declared-fields.ts';
 import { inspect } from '../../inspect.ts';
 import { fieldsTextOf } from '../../keys/omitted-fields.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
@@ -78,10 +78,10 @@ async function decide(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?
   if (openFunctions(space, record).length > 0) await recordForWrite(router, space, record);
   warnOfOwnBuild(router, space, record);
   announceBuild(router, space, record);
+  const fields = fieldsTextOf(space);
   return {
     claim: record.version,
-    fields: fieldsTextOf(space),
-    hasOtherFields: fieldsTextOf(space) !== (record.fields ?? noFields),
+    fields: fields === (record.fields ?? noFields) ? hashOfFields(fields) : fields,
     indexes: record.version === 0 ? space.indexes : indexesInForce(space, record),
     checksEntries: record.version > 0 && record.version < version && record.migration === null,
   };

@@ -1,17 +1,45 @@
-/** Keeps the stored fields that a versioned definition does not declare, in rows that are not newer than it. */
+/** Keeps the stored fields that a versioned definition does not declare. */
 import type { Router } from '../../connection/routing.ts';
-import { namesField } from '../../formats/declared-fields.ts';
+import { namesField, undeclaredFields } from '../../formats/declared-fields.ts';
 import { recordedShape } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { acceptedAs, fieldNameOf } from '../../keys/field-paths.ts';
 import { omissionOf } from '../../keys/omitted-fields.ts';
 import type { Key } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
-import { undeclaredAdvice, withUndeclaredFields } from '../../keys/unknown-fields.ts';
+import { convertedOf } from '../../keys/stored.ts';
+import { undeclaredAdvice, withUndeclaredFields, withUnknownFields } from '../../keys/unknown-fields.ts';
 import { readRecord } from '../../schemas/records.ts';
+import { withoutExpiry } from '../../wire/values/expiry.ts';
+import { decodeValue } from '../../wire/values/values.ts';
 import { writerOf } from './writer.ts';
 
-/** @throws (rejects with) DtpError `space-outdated` if a field cannot be kept. */
+/** For a newer row. Only the record tells a new field from the program's own data, if a catch-all schema takes both. */
+export async function withNewerFields(
+  router: Router,
+  key: Key,
+  stored: Uint8Array,
+  value: Uint8Array,
+): Promise<Uint8Array> {
+  const space = spaceOf(key) as SpaceDefinition;
+  const omitted = undeclaredFields(
+    space.validator?.declared.shape ?? [],
+    convertedOf(key, stored),
+    decodeValue(withoutExpiry(value)),
+  );
+  const caught = omitted.filter(({ isChecked }) => isChecked).map(({ path }) => path);
+  const others = caught.length === 0 ? [] : recordedShape(await readRecord(router, space.name));
+  const warn = (text: string): void => writerOf(router, space).warnOnce('kept field', text);
+  return withUnknownFields(
+    key,
+    stored,
+    value,
+    warn,
+    caught.filter((path) => namesField(others, path)),
+  );
+}
+
+/** For any other row. @throws (rejects with) DtpError `space-outdated` if a field cannot be kept. */
 export async function withKeptFields(
   router: Router,
   key: Key,

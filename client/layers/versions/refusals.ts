@@ -50,6 +50,8 @@ async function convertRow(db: Handle, space: SpaceDefinition, key: Key): Promise
   const stored = await new GetCall(routerOf(db), key, undefined, (_version, value) => value).begin();
   if (stored === null || !needsConversion(key, stored)) return;
   const convert = async (tx: Transaction): Promise<void> => {
+    // The operation that waits for this has the position.
+    tx.attempt().isQueued = true;
     const value = await tx.pendingValue(key);
     if (value !== null && needsConversion(key, value)) tx.writeValue(key, reencoded(key, value));
   };

@@ -3,14 +3,13 @@ import type { Router } from '../../connection/routing.ts';
 import { keepsFields, omissionOf } from '../../keys/omitted-fields.ts';
 import type { Key } from '../../keys/keys.ts';
 import { schemaVersionFor, spaceOf, type SpaceDefinition } from '../../keys/space.ts';
-import { withUnknownFields } from '../../keys/unknown-fields.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
 import type { Handle } from '../handle.ts';
 import { admit, admitAgain, knownAdmission } from './admission.ts';
-import { withKeptFields } from './kept-fields.ts';
+import { withKeptFields, withNewerFields } from './kept-fields.ts';
 import { writerOf, type Admission } from './writer.ts';
 
 function readsRows(router: Router, space: SpaceDefinition): boolean {
@@ -23,7 +22,7 @@ function readsRows(router: Router, space: SpaceDefinition): boolean {
 
 function claim(tx: Transaction, space: SpaceDefinition, admission: Admission): void {
   tx.claimForDefinition(space, admission.claim);
-  tx.footprint.claims.addFields(space.name, admission.fields, admission.hasOtherFields);
+  tx.footprint.claims.addFields(space.name, admission.fields);
 }
 
 /** Returns false if the change needs `prepareRow` before the commit. `seen` is the stored value, if the attempt has read one. */
@@ -72,8 +71,7 @@ export async function keepFields(
   if (stored === null) return;
   let { value } = change;
   const { version } = schemaVersionOf(value);
-  if (schemaVersionOf(stored).version > version)
-    value = withUnknownFields(key, stored, value, (text) => writerOf(router, space).warnOnce('kept field', text));
+  if (schemaVersionOf(stored).version > version) value = await withNewerFields(router, key, stored, value);
   // A change of the expiry alone leaves the row in its version.
   else if (admission !== undefined && keepsFields(space) && version === schemaVersionFor(space).version)
     value = await withKeptFields(router, key, stored, value, admission.claim);

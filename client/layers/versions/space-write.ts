@@ -1,18 +1,19 @@
 /** A blind write through the definition of a space without indexes. It takes one round trip, unless a node refuses it. */
-import { expiringLike } from '../../keys/expiring.ts';
+import type { QueuedWrite } from '../../connection/write-queues.ts';
 import type { Key } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import type { WriteOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import { WriteCall, type Written } from '../../transaction/single.ts';
 import type { DtpError } from '../../wire/errors.ts';
-import type { Value, Version } from '../../wire/messages/transaction.ts';
+import { fieldsOf } from '../../wire/messages/fields.ts';
+import { AbortReason, type Aborted } from '../../wire/messages/messages.ts';
+import type { Value } from '../../wire/messages/transaction.ts';
 import { keepExpiry } from '../calls/expiry.ts';
 import type { Handle } from '../handle.ts';
-import { afterEarlierWrites } from '../indexes/write-order.ts';
 import { admit, admitAgain, knownAdmission } from './admission.ts';
 import { checkWrite } from './write-warnings.ts';
-import { writerOf, type Admission, type BlindWrite, type SpaceWriter } from './writer.ts';
+import { writerOf, type Admission, type SpaceWriter } from './writer.ts';
 
 type Operation = 'expire' | 'replace';
 
@@ -37,7 +38,8 @@ class SpaceWrite extends WriteCall {
   readonly #operation: Operation | undefined;
   readonly #space: SpaceDefinition;
   readonly #writer: SpaceWriter;
-  #write: BlindWrite | undefined;
+  #queued: QueuedWrite | undefined;
+  #isSent = false;
   #isRepeated = false;
   #claim: number | undefined;
   #refusals = 0;
@@ -54,85 +56,100 @@ class SpaceWrite extends WriteCall {
     checkWrite(this.router, this.#writer, key, operation === 'expire' ? null : value);
   }
 
+  get #kind(): string {
+    return this.#operation ?? 'set';
+  }
+
   protected override start(): void {
-    this.#write ??= this.#enter();
-    if (this.#space.versioning === undefined) return super.start();
+    if (this.#isSent) return super.start();
+    this.#queued ??= this.router.writeQueues.enter(this.encodedKey);
+    if (this.#space.versioning === undefined) return this.#whenDue(this.#writer.hasMetNewerRow, () => super.start());
     const admission = knownAdmission(this.router, this.#space);
     if (admission === undefined) this.#sendWhenAdmitted();
     else this.#send(admission);
   }
 
-  #enter(): BlindWrite {
-    const write: BlindWrite = { operation: this.#operation, isAnswered: false };
-    const ofKey = this.#writer.blindWrites.get(this.encodedKey);
-    if (ofKey !== undefined) ofKey.last.later = write;
-    this.#writer.blindWrites.set(this.encodedKey, { count: (ofKey?.count ?? 0) + 1, last: write });
-    return write;
-  }
-
-  #leave(): void {
-    const ofKey = this.#writer.blindWrites.get(this.encodedKey);
-    if (ofKey !== undefined && --ofKey.count === 0) this.#writer.blindWrites.delete(this.encodedKey);
-  }
-
   protected override release(): void {
     super.release();
-    if (this.#write === undefined) return;
-    this.#write.isAnswered = true;
-    this.#write.onAnswer?.forEach((wake) => wake());
-    if (!this.#isRepeated) this.#leave();
+    if (!this.#isRepeated) this.#queued?.leave();
+  }
+
+  #whenDue(isRepeatable: boolean, send: () => void, group?: unknown): void {
+    const queued = this.#queued as QueuedWrite;
+    this.#isSent = true;
+    if (this.#refusals === 0) return queued.whenDue(this.#kind, isRepeatable, send);
+    // A write that is sent again can go to another node than a new one.
+    queued.whenDue(group ?? `${this.#kind} ${this.#refusals}`, true, () => {
+      const later =
+        queued.overtakenBy(this.#kind) ?? (this.#operation === 'replace' ? queued.overtakenBy('set') : undefined);
+      if (later === undefined) send();
+      else this.succeed(later as Written);
+    });
+  }
+
+  #refused(): void {
+    this.#refusals++;
+    this.#isSent = false;
+    this.#queued?.refused();
   }
 
   #sendWhenAdmitted(refusedClaim?: number): void {
     const send = (admission: Admission): unknown => this.settled || this.#send(admission);
     const fail = (error: unknown): void => super.commitFails(error as DtpError);
-    // A step between the admission and `send` would let a later write overtake this one.
     admit(this.#db, this.#space, refusedClaim).then(send, (error: unknown) =>
       admitAgain(this.#db, this.#space, error, this.deadlineAtMs).then(send, fail),
     );
   }
 
-  #send(admission: Admission): void {
-    this.#claim = admission.claim;
-    this.setClaims(admission.claim, admission.hasOtherFields ? [this.#space.name, admission.fields] : undefined);
-    super.start();
+  #send({ claim, fields }: Admission): void {
+    this.#claim = claim;
+    this.setClaims(claim, typeof fields === 'number' ? fields : [this.#space.name, fields]);
+    const storesValue = this.#value !== null && this.#operation !== 'expire';
+    this.#whenDue(storesValue || claim !== this.#space.versioning?.version, () => super.start());
   }
 
-  override committed(version: Version, isLast: boolean): void {
-    (this.#write as BlindWrite).written = { version, transaction: this.transaction };
-    super.committed(version, isLast);
+  postponed(resend: () => void): () => void {
+    if (this.#space.versioning === undefined) return resend;
+    this.#refused();
+    return () => this.#whenDue(true, resend);
+  }
+
+  override aborted(answer: Aborted): void {
+    // The row has changed since the coordinator compared it with this write.
+    if (this.#space.versioning !== undefined && fieldsOf(answer).reason === AbortReason.stale) this.#refused();
+    super.aborted(answer);
+  }
+
+  protected override succeed(written: Written | PromiseLike<Written>): void {
+    if (!this.#isRepeated) this.#queued?.committed(this.#kind, written);
+    super.succeed(written);
   }
 
   override commitFails(error: DtpError): void {
     const reason = error.code === 'space-outdated' ? error.details['reason'] : undefined;
-    if (reason === 'newer-row' || reason === 'undeclared-field') return this.succeed(this.#repeatAfterRead());
-    if (reason !== 'claim' || this.#claim === undefined) return super.commitFails(error);
+    const needsRow = reason === 'newer-row' || reason === 'undeclared-field';
+    if (!needsRow && (reason !== 'claim' || this.#claim === undefined)) return super.commitFails(error);
+    this.#writer.hasMetNewerRow ||= reason === 'newer-row';
+    this.#refused();
+    if (needsRow) this.#whenDue(true, () => this.succeed(this.#repeatAfterRead()), this);
+    else if (this.#refusals === 1) this.#sendWhenAdmitted(this.#claim);
     // A node can know a new version for a moment before a read of the record shows it.
-    if (this.#refusals++ === 0) this.#sendWhenAdmitted(this.#claim);
     else this.router.retries.later(this.#refusals, () => this.settled || this.#sendWhenAdmitted(this.#claim));
   }
 
-  /** Writes that nobody awaits keep their order: what a later one has committed meanwhile stays. */
   async #repeatAfterRead(): Promise<Written> {
-    const [key, write] = [this.#key, this.#write as BlindWrite];
+    const [key, queued] = [this.#key, this.#queued as QueuedWrite];
     this.#isRepeated = true;
     const timeoutMs = Math.max(1, Math.ceil(this.deadlineAtMs - this.router.nowMs()));
     const { signal, protocol } = this.#options ?? {};
     let written: Written | undefined;
     try {
-      await afterEarlierWrites(
-        this.#db,
-        key,
+      await this.#db.transaction(
         async (tx) => {
-          const stored = await tx.committedValue(key);
-          const later = await committedAfter(write);
-          const replaced = later.find(({ operation }) => operation !== 'expire');
-          const keepsExpiry = this.#operation === 'replace' || later.some(({ operation }) => operation !== 'replace');
-          written = replaced?.written;
-          if (replaced === undefined) tx.writeValue(key, this.#value as Uint8Array);
-          else if (keepsExpiry || stored.value === null) return;
-          else tx.writeValue(key, expiringLike(key, stored.value, this.#value));
-          if (keepsExpiry) keepExpiry(tx, key);
+          tx.attempt().isQueued = true;
+          await tx.committedValue(key);
+          tx.writeValue(key, this.#value as Uint8Array);
+          if (this.#operation === 'replace' || queued.overtakenBy('expire') !== undefined) keepExpiry(tx, key);
           tx.attempt().afterOutcome((outcome) => {
             if (outcome.kind === 'committed')
               written = { version: outcome.version as number, transaction: tx.name as string };
@@ -140,22 +157,9 @@ class SpaceWrite extends WriteCall {
         },
         { timeoutMs, signal, protocol, maxAttempts: Number.MAX_SAFE_INTEGER },
       );
-      return (write.written = written as Written);
+      return written as Written;
     } finally {
-      this.#leave();
+      queued.leave();
     }
   }
-}
-
-/** A read can show a write whose answer is still on its way, so this waits for the answers. */
-async function committedAfter({ later }: BlindWrite): Promise<BlindWrite[]> {
-  const committed: BlindWrite[] = [];
-  for (let next = later; next !== undefined; next = next.later) {
-    const write = next;
-    if (!write.isAnswered) await new Promise<void>((wake) => void (write.onAnswer ??= []).push(wake));
-    if (write.written === undefined) continue;
-    committed.push(write);
-    if (write.operation === undefined) break;
-  }
-  return committed;
 }

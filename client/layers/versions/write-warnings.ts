@@ -4,13 +4,15 @@
  */
 import type { Router } from '../../connection/routing.ts';
 import { inspect } from '../../inspect.ts';
-import type { Key } from '../../keys/keys.ts';
+import { encodeKey, type Key } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import { warnOfMissingIndex } from '../../ranges/index-warnings.ts';
+import { readAt, type Stored } from '../../ranges/point-read.ts';
 import { GetCall } from '../../transaction/single.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
+import { withoutExpiry } from '../../wire/values/expiry.ts';
 import { builtIndexes } from './built-indexes.ts';
 import { writerOf, type SpaceWriter } from './writer.ts';
 
@@ -18,15 +20,19 @@ const intervalMs = 1_000;
 /** These writes of a handle are checked too, so that a short script gets its warning. */
 const earlyChecks: ReadonlySet<number> = new Set([1, 2, 3, 4, 8, 16, 32]);
 
+/** A handle reads the rows of all blind writes to a space, up to this rate and this burst. */
+const sampleIntervalMs = 20;
+const sampleBurst = 200;
+
 /** The application has not made this call, so it is not traced. */
-class SampleRead extends GetCall<unknown> {
+class SampleRead extends GetCall<Stored> {
   protected override get traceSubject(): null {
     return null;
   }
 }
 
-/** Call it for every change through a definition. `value` is null unless the change replaces the value. */
-export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value: Value): void {
+/** Call it for every change through a definition. `value` is null unless the change replaces the value. `seen` is its old one. */
+export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value: Value, seen: Value = null): void {
   const space = spaceOf(key) as SpaceDefinition;
   const count = ++writer.writes;
   if (value !== null) warnOfErasedFields(router, key, value);
@@ -39,10 +45,13 @@ export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value:
     space.validator?.range === undefined;
   if ((claim !== 0 && !needsSample) || space.beforeWrite !== undefined || space.isOfGateway === true) return;
   const nowMs = router.nowMs();
-  if (nowMs < writer.checkedAtMs + intervalMs && !earlyChecks.has(count)) return;
+  if (needsSample && writer.samplesPaidAtMs < nowMs + sampleBurst * sampleIntervalMs) {
+    writer.samplesPaidAtMs = Math.max(writer.samplesPaidAtMs, nowMs) + sampleIntervalMs;
+    void sampleRow(router, writer, key, value, seen);
+  }
+  if (claim !== 0 || (nowMs < writer.checkedAtMs + intervalMs && !earlyChecks.has(count))) return;
   writer.checkedAtMs = nowMs;
-  if (claim === 0) checkIndexes(router, space, key).catch(ignore);
-  if (needsSample) void sampleRow(router, writer, key, value);
+  checkIndexes(router, space, key).catch(ignore);
 }
 
 /** It knows only the rows that have been read. */
@@ -59,11 +68,18 @@ export function warnOfErasedFields(router: Router, key: Key, value: Uint8Array):
   );
 }
 
-/** The read starts before the blind write is sent, so it usually finds the row that is being replaced. */
-async function sampleRow(router: Router, writer: SpaceWriter, key: Key, value: Uint8Array): Promise<void> {
+/** The read starts before the blind write is sent. If the write overtakes it, the history has the row. */
+async function replacedBy(router: Router, key: Key, written: Uint8Array): Promise<Value> {
+  const found = await new SampleRead(router, key, {}, (version, value) => ({ version, value })).begin();
+  if (found.value === null || Buffer.compare(withoutExpiry(found.value), withoutExpiry(written)) !== 0)
+    return found.value;
+  return (await readAt(router, encodeKey(key), { at: found.version - 1, line: null }, {})).value;
+}
+
+async function sampleRow(router: Router, writer: SpaceWriter, key: Key, value: Uint8Array, seen: Value): Promise<void> {
   if (!writer.mayReadRows) return;
   try {
-    await new SampleRead(router, key, {}, (_version, stored) => decodeOf(key, stored)).begin();
+    decodeOf(key, seen ?? (await replacedBy(router, key, value)));
     warnOfErasedFields(router, key, value);
   } catch (error) {
     // Each refusal is an entry in the audit log.

@@ -2,32 +2,18 @@
 import type { Router } from '../../connection/routing.ts';
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import type { Index } from '../../keys/indexes.ts';
-import type { EncodedKey } from '../../keys/keys.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
-import type { Written } from '../../transaction/single.ts';
 
 /** The terms on which a versioned definition writes. */
 export interface Admission {
   /** The version in force, or 0. */
   readonly claim: number;
-  /** What its schema declares. Commits state that only if the schema in force declares other fields. */
-  readonly fields: string;
-  readonly hasOtherFields: boolean;
+  /** What its schema declares, or only the hash of that if the schema in force declares the same. */
+  readonly fields: string | number;
   /** The indexes to maintain. */
   readonly indexes: readonly Index[];
   /** The definition is newer than the version in force, whose indexes are complete. */
   readonly checksEntries: boolean;
-}
-
-/** A blind write, as an earlier one of its key needs to know it when that is repeated as a transaction. */
-export interface BlindWrite {
-  readonly operation: 'expire' | 'replace' | undefined;
-  /** The handle's next one of the key. */
-  later?: BlindWrite;
-  /** It has ended, or is being repeated itself. */
-  isAnswered: boolean;
-  onAnswer?: (() => void)[];
-  written?: Written;
 }
 
 export interface AdmissionState {
@@ -43,16 +29,17 @@ export class SpaceWriter {
   outdatedVersion = 0;
   /** The same for a row with an undeclared field. That ends by itself, because a migration may have dropped the field. */
   readsRowsUntilMs = -Infinity;
+  /** A node has refused a single write over a newer row. */
+  hasMetNewerRow = false;
   writes = 0;
   /** When the handle last asked whether a migration has ended. */
   askedAtMs = -Infinity;
   /** For write-warnings.ts. */
   checkedAtMs = -Infinity;
+  samplesPaidAtMs = -Infinity;
   isCheckingIndexes = false;
   mayReadRows = true;
   mayReadIndexes = true;
-  /** For the keys with unfinished blind writes: their number, and the last that has begun. */
-  readonly blindWrites = new Map<EncodedKey, { count: number; last: BlindWrite }>();
   /** For build-notices.ts. */
   announcedVersion = 0;
   /** For turns.ts. */

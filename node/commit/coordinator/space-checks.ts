@@ -25,7 +25,7 @@ import {
 import { familyOf } from '../../../client/wire/placement/families.ts';
 import { isFeatureKey } from '../../../client/wire/placement/feature-range.ts';
 import { schemaVersionOf } from '../../../client/wire/values/schema-version.ts';
-import { mayHaveOtherFields, Shapes, type Guard } from '../field-guards.ts';
+import { hashInForce, mayHaveOtherFields, Shapes, type Guard } from '../field-guards.ts';
 import type { SpaceRule, SpaceRules } from '../space-rules.ts';
 import type { CommitAnswers } from './commit-answers.ts';
 import type { PendingCommit } from './pending-commit.ts';
@@ -121,13 +121,25 @@ export class SpaceChecks {
   #shapesOf(commit: PendingCommit, key: Key, rule: SpaceRule | undefined, rowVersion: number): readonly Shape[] | null {
     const { answers, spaceRecords } = this.#options;
     const [record, stated] = [rule?.record ?? noSpaceRecord, commit.names['fields']];
-    const id = Array.isArray(stated) || mayHaveOtherFields(record) ? (rule?.id ?? spaceIdOfKey(key)) : undefined;
+    const hash = stated === undefined ? undefined : hashInForce(record);
+    const isOnlyInForce = (Array.isArray(stated) && stated.length === 2 ? stated[1] : stated) === hash;
+    const id = isOnlyInForce && !mayHaveOtherFields(record) ? undefined : (rule?.id ?? spaceIdOfKey(key));
     if (id === undefined) return noShapes;
     const name = rule?.name ?? spaceNameOfId(id);
-    const texts = Array.isArray(stated)
-      ? (stated as string[]).filter((_, i) => i % 2 === 1 && stated[i - 1] === name)
-      : [];
-    if (texts.length === 0 && record.fields !== undefined) texts.push(record.fields);
+    const own: unknown[] = Array.isArray(stated)
+      ? stated.filter((_, i) => i % 2 === 1 && stated[i - 1] === name)
+      : [stated];
+    const texts = own.filter((each) => each !== hash) as string[];
+    // A restore can bring the same version with another schema.
+    if (texts.some((each) => typeof each === 'number')) {
+      this.#refuse(commit, `Space "${name}" has another schema than this write assumes.`, {
+        space: name,
+        reason: 'claim',
+        key,
+      });
+      return null;
+    }
+    if (mayHaveOtherFields(record) && (texts.length === 0 || own.includes(hash))) texts.push(record.fields as string);
     const shapes = [...new Set(texts)].map((text) => this.#shapes.of(text));
     const unlisted = texts.find((text) => !listsFields(record, text));
     if (shapes.includes(undefined))

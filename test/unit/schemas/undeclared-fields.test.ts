@@ -4,6 +4,8 @@ import { z } from 'zod';
 import { z as z3 } from 'zod/v3';
 import { inCurrentVersion } from '../../../client/cli/interchange/conversion.ts';
 import { space } from '../../../client/index.ts';
+import { routerOf } from '../../../client/router-of.ts';
+import { changeRecord } from '../../../client/schemas/records.ts';
 import { decodeValue, encodeValue } from '../../../client/wire/values/values.ts';
 import { outdated, run, warningsOf } from './programs.ts';
 
@@ -24,6 +26,7 @@ describe.each([
   ['an index', plain, { by: { a: (row) => row.a } }],
   ['zod 3', objectOf(z3.object, z3.string().optional())],
   ['a loose schema', objectOf(z.looseObject, text)],
+  ['a catch-all schema', objectOf((fields) => z.object(fields).catchall(z.string()), text)],
   ['a union', (names) => z.union([z.object({ kind: z.literal(1), b: text }), plain(names)])],
   ['another library', (names) => ofOtherLibrary(plain(names))],
 ])('with %s', (_, schemaOf, more) => {
@@ -160,3 +163,58 @@ it('an export or a restore of keys keeps a field that a function passes on', () 
   const key = ticket(z.object({ a: text }), 2, { migrations })(1);
   expect(decodeValue(inCurrentVersion(key, encodeValue({ old: 'a', b: 'b', fax: '1' })))).toEqual({ a: 'a', b: 'b' });
 });
+
+it('a catch-all schema keeps the field of a higher version, and deletes its own data', () =>
+  run(async ({ db }) => {
+    const [older, newer] = [{}, { b: text }].map((more, i) =>
+      ticket(z.object({ a: text, ...more }).catchall(z.string()), i + 1)(1),
+    );
+    await db.set(older, {});
+    await db.set(newer, { a: 'a', b: 'b', own: 'x' });
+    await db.set(older, {});
+    expect(await db.get(newer)).toEqual({ b: 'b' });
+  }));
+
+it('keeps a field if the version in force gets another schema under a connected client, as by a restore', () =>
+  run(async ({ db, cluster }) => {
+    const [older, newer] = [['a'], ['a', 'b']].map((names) =>
+      ticket(z.object(Object.fromEntries(names.map((name) => [name, text])))),
+    );
+    const [first, second] = [await cluster.connect(), await cluster.connect()];
+    for (const handle of [first, second]) await handle.set(older(0), {});
+    await changeRecord(routerOf(db), 'ticket', (record) => ({ ...record, fields: '[{"fields":{"a":[],"b":[]}}]' }));
+    await db.set(newer(1), { b: 'b' });
+    await first.set(older(1), { a: 'a' });
+    await second.setMany([[older(1), { a: 'last' }]]);
+    expect(await db.get(newer(1))).toEqual({ a: 'last', b: 'b' });
+  }));
+
+it('refuses a schema for which the record has no room, and forgets none', () =>
+  run(async ({ db }) => {
+    const loose = ticket(z.looseObject({ a: text }));
+    const wide = (name, version = 1) => ticket(z.object({ b: text, [name.repeat(15_000)]: text }), version);
+    await db.set(loose(1), {});
+    await db.set(ticket(z.object({ c: text }))(1), { c: 'c' });
+    for (const name of 'wxy') await db.set(wide(name)(2), {});
+    await expect(db.set(wide('z')(2), {})).rejects.toThrow('no room for another schema');
+    await db.set(loose(1), {});
+    expect(await db.get(['ticket', 1])).toEqual({ c: 'c' });
+    await db.migrate(wide('z', 2), { dropFields: ['c'] });
+    await db.set(wide('z', 2)(2), {});
+  }));
+
+it('without a version, every blind write at a modest rate is checked', () =>
+  run(
+    async ({ db, sleep }) => {
+      const [warnings, rows] = [warningsOf(db), space('ticket', z.object({ a: text }))];
+      await db.setMany(Array.from({ length: 300 }, (_, i) => [rows('new', i), {}]));
+      for (let i = 0; i < 10; i++) {
+        await db.set(['ticket', i], { [`field${i}`]: 1 });
+        await sleep(25);
+        await db.set(rows(i), {});
+      }
+      await sleep(100);
+      expect(warnings).toHaveLength(10);
+    },
+    { nodes: 3 },
+  ));
