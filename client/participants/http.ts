@@ -3,7 +3,7 @@ import { checkName, missingAwait, participantError, usedTooLate } from '../layer
 import { recoveryOptionNames, recoveryOptionsOf, type RecoveryOptions } from '../layers/join/participant.ts';
 import type { Branch, BranchContext, Ending, Participant } from '../layers/join/participant.ts';
 import { noteSuccess, noteUnanswered } from '../layers/join/suspects.ts';
-import { invalid, refuseUnknown } from '../options.ts';
+import { flagOf, invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { TryRefused, type Action } from './http/service.ts';
@@ -20,6 +20,8 @@ export interface HttpOptions extends RecoveryOptions {
   headers?: Record<string, string> | (() => Record<string, string> | Promise<Record<string, string>>) | undefined;
   /** By default the global `fetch`. */
   fetch?: typeof fetch | undefined;
+  /** Leaves a reservation without a known decision to an operator. By default recovery cancels it and warns. */
+  strict?: boolean | undefined;
 }
 
 export interface JoinedService<Payload = unknown, Result = unknown> {
@@ -35,7 +37,13 @@ export interface JoinedService<Payload = unknown, Result = unknown> {
   call(payload: Payload): Promise<Result>;
 }
 
-const optionNames: Record<keyof HttpOptions, true> = { name: true, headers: true, fetch: true, ...recoveryOptionNames };
+const optionNames: Record<keyof HttpOptions, true> = {
+  name: true,
+  headers: true,
+  fetch: true,
+  strict: true,
+  ...recoveryOptionNames,
+};
 const requestTimeoutMs = 10_000;
 
 /** The service answers POST requests at `<url>/try`, `/confirm`, `/cancel` and `/pending`. `tccService` implements them. */
@@ -55,11 +63,13 @@ export function http<Payload = unknown, Result = unknown>(
 
 class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payload, Result>> {
   readonly name: string;
+  readonly isStrict: boolean;
   readonly #url: URL;
   readonly #options: HttpOptions;
 
   constructor(url: URL, options: HttpOptions) {
     this.name = checkName(options.name);
+    this.isStrict = flagOf('strict', options.strict);
     Object.assign(this, recoveryOptionsOf(options));
     this.#url = url;
     this.#options = options;

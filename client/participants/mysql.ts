@@ -6,7 +6,7 @@ import { PoolWatch } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { isMarkedForRollback, joinedMysql, notInThisState, type JoinedMysql } from './mysql/client.ts';
-import { Semisync } from './mysql/durability.ts';
+import { requireFlushes, Semisync } from './mysql/durability.ts';
 import { EngineCheck } from './mysql/engines.ts';
 import { ReservePool } from './mysql/pool.ts';
 import { inertText } from './mysql/reads.ts';
@@ -167,7 +167,8 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     const seconds = Math.max(1, Math.round(lockTimeoutMs / 1_000));
     const idleSeconds = `CAST(LEAST(@@wait_timeout, ${Math.ceil(limitMs / 1_000)}) AS UNSIGNED)`;
     this.#driver.semisync.beforeBranch();
-    await this.#driver.engines.beforeBranch((sql) => this.#rows(sql));
+    if (this.#driver.settings.strict) await requireFlushes(this.#name, (sql) => this.#rows(sql));
+    await this.#driver.engines.beforeBranch((sql) => this.#rows(sql), Math.ceil(lockTimeoutMs / 8));
     await this.#restoreSession();
     // The named lock lets another connection find this one, also through a proxy.
     this.#undo.set('lock', `@dtp_lock = RELEASE_LOCK(${literal(branch)})`);

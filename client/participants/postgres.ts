@@ -165,7 +165,7 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
   }
 
   async begin(branch: string, lockTimeoutMs: number, limitMs: number): Promise<void> {
-    const { isolation } = this.#driver.settings;
+    const { isolation, strict } = this.#driver.settings;
     const begin = isolation === undefined ? 'BEGIN' : `BEGIN ISOLATION LEVEL ${isolation}`;
     // A stricter limit of the session stays.
     const limit = (name: string): string => {
@@ -177,13 +177,17 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
       "session_user::text AS login, current_setting('role') AS role, current_setting('transaction_isolation') AS level";
     const { instances } = this.#driver;
     const table = this.#client.escapeLiteral(this.#markers.tableOf());
-    const columns = `${session}, ${limits}, ${instances.column(table)}`;
+    const columns = `${session}, ${limits}, ${instances.column(table)}${strict ? ", current_setting('fsync') AS fsync" : ''}`;
     const lockTimeout = `SET LOCAL lock_timeout = ${lockTimeoutMs}`;
     const [, , { rows }] = (await this.#markers.insert(`${begin}; ${lockTimeout}; SELECT ${columns}`, branch)) as [
       unknown,
       unknown,
       pg.QueryResult,
     ];
+    if (rows[0].fsync === 'off') {
+      const problem = 'fsync is off, so a power failure could lose a branch.';
+      throw participantError('not-supported', this.#name, problem, 'Set fsync = on, or omit the option strict.');
+    }
     const again = timeouts.map((name) => `SET LOCAL ${name} = ${this.#client.escapeLiteral(rows[0][name] as string)}`);
     this.#start = new PostgresStart(this.#client, rows[0].level as string, [lockTimeout, ...again].join('; '));
     this.#branch = branch;

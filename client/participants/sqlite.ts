@@ -21,7 +21,7 @@ import { preventWaits, watchDriverOf } from './sqlite/waits.ts';
 import { UnpreparedConnection } from './unprepared.ts';
 
 export type { SqliteDatabase };
-export type SqliteOptions = Omit<SqlOptions, 'isolation' | 'sharedSnapshot' | 'strict'>;
+export type SqliteOptions = Omit<SqlOptions, 'isolation' | 'sharedSnapshot'>;
 
 /**
  * Joined transactions run one at a time on a second connection to the file, so that the application's other statements never become

@@ -12,10 +12,14 @@ const firstRuns = 1_000;
 /** A prime, so that a periodic workload does not hide a function. */
 const sampleEvery = 251;
 
+/** With whether the participant is strict. */
+export type JoinedPools = Map<PoolWatch, boolean>;
+
 interface Scope {
-  readonly environment: Environment;
-  /** With whether the participant is strict. */
-  readonly joined: Map<PoolWatch, boolean>;
+  readonly environment: Pick<Environment, 'warn'>;
+  readonly joined: JoinedPools;
+  /** Of the function that started this transaction. */
+  outer: Scope | undefined;
   readonly used: Set<PoolWatch>;
   isRunning: boolean;
   refusal?: DtpError;
@@ -37,11 +41,24 @@ export function untracked<T>(work: () => T): T {
   return scopes.getStore() === undefined ? work() : scopes.run(undefined, work);
 }
 
-export function trackPools<R>(environment: Environment, fn: () => Promise<R>): Promise<R> {
+/** Functions that work in the same branch share `joined`. */
+export function trackPools<R>(
+  environment: Scope['environment'],
+  fn: () => Promise<R>,
+  joined?: JoinedPools,
+): Promise<R> {
   if (runs === null || (!tracksAll && ++runs > firstRuns && runs % sampleEvery !== 0)) return fn();
-  const scope: Scope = { environment, joined: new Map(), used: new Set(), isRunning: true };
+  const scope: Scope = {
+    environment,
+    joined: joined ?? new Map<PoolWatch, boolean>(),
+    outer: scopes.getStore(),
+    used: new Set(),
+    isRunning: true,
+  };
   const end = (): void => {
     scope.isRunning = false;
+    // Transactions that start each other would otherwise form an endless chain.
+    scope.outer = undefined;
     if (--running === 0) scopes.disable();
   };
   running++;
@@ -77,7 +94,7 @@ export class PoolWatch {
     runs = 0;
     const lend = Reflect.get(pool, method) as (...args: unknown[]) => unknown;
     const value = (...args: unknown[]): unknown => {
-      const refusal = this.#isExempt ? undefined : this.#note(({ used }) => used.add(this));
+      const refusal = this.#isExempt ? undefined : this.#used(scopes.getStore());
       if (refusal === undefined) return lend.apply(pool, args);
       const callback = args.at(-1);
       if (typeof callback !== 'function') throw refusal;
@@ -88,7 +105,10 @@ export class PoolWatch {
 
   /** Call it in the context of the function that joins. */
   joined(isStrict: boolean): void {
-    const refusal = this.#note(({ joined }) => joined.set(this, isStrict));
+    const scope = scopes.getStore();
+    if (scope?.isRunning !== true) return;
+    scope.joined.set(this, isStrict);
+    const refusal = this.#check(scope);
     if (refusal !== undefined) throw refusal;
   }
 
@@ -102,13 +122,16 @@ export class PoolWatch {
     }
   }
 
-  #note(record: (scope: Scope) => unknown): DtpError | undefined {
-    const scope = scopes.getStore();
+  #used(scope: Scope | undefined): DtpError | undefined {
     if (scope?.isRunning !== true) return undefined;
-    record(scope);
+    scope.used.add(this);
+    return this.#check(scope) ?? this.#used(scope.outer);
+  }
+
+  #check(scope: Scope): DtpError | undefined {
     if (!scope.joined.has(this) || !scope.used.has(this)) return undefined;
-    const advice = 'Use the result of tx.join, or move the query out of the function.';
-    const problem = `A function that called tx.join also used the pool of ${this.#owner}.`;
+    const advice = 'Use the joined connection, or move the query out of the function.';
+    const problem = `A function that called tx.join, or the handler of an xaService, also used the pool of ${this.#owner}.`;
     const message = `${problem} A write there commits alone, and again on each retry. ${advice}`;
     if (scope.joined.get(this) === true)
       return (scope.refusal ??= new DtpError('invalid-argument', message, { advice }));

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, realpathSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { freePorts } from '../../bench/free-ports.ts';
 import { openSqlite } from '../../bench/participants/deciders.ts';
 import { postgresPool, program } from '../../bench/participants/sql-servers.ts';
@@ -35,6 +35,12 @@ async function opened(location = ':memory:', by = open) {
   const db = await by(location, { timeoutMs: 60_000 });
   onTestFinished(() => db.close());
   return db;
+}
+
+function watchWarnings() {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  return () => warn.mock.calls.join();
 }
 
 const newSqlite = (file = newPath()) => openSqlite(requireLibrary.resolve('better-sqlite3'), file);
@@ -115,6 +121,25 @@ describe('PostgreSQL, for a user without special rights', () => {
     await primary.billing.identity();
     tool('pg_dump', ...primary.flags, '-f', 'dump.sql');
     tool('psql', ...dumped.flags, '-f', 'dump.sql');
+  });
+
+  it('a strict participant refuses a server without fsync', async () => {
+    const [db, billing] = [await opened(), postgres(primary.pool(), { ...deciding, strict: true })];
+    await expect(db.transaction((tx) => tx.join(billing))).rejects.toThrow('fsync is off');
+  });
+
+  it('rolls back a prepare that arrives after an older release has aborted its transaction, and warns', async () => {
+    const [data, pool, warnings] = [newPath(), primary.pool(), watchWarnings()];
+    const old = await opened(data, (await load(release, 'client/index.js')).open);
+    let branch;
+    const begin = async (name) => ((branch = name), { prepare: () => Promise.reject(new Error('lost')), release() {} });
+    const slow = { name: 'billing', begin, async commit() {}, async rollback() {}, pending: async () => [] };
+    await expect(old.transaction((tx) => tx.join(slow))).rejects.toThrow('lost');
+    await old.participants.recover().then(() => old.close());
+    await pool.query(`BEGIN; PREPARE TRANSACTION '${branch}'`);
+    const report = await (await opened(data)).participants.recover(postgres(pool, { name: 'billing' }));
+    expect(report).toMatchObject({ open: [], finished: [{ branch, decision: 'rollback' }] });
+    expect(warnings()).toContain(`${branch} was rolled back`);
   });
 
   it('a loaded dump decides nothing', () => expectToDecideNothing(primary.billing, dumped.billing));
@@ -322,11 +347,12 @@ it('with recoveryNeedsKeyRights, only a user who may write the held keys recover
 describe('a copy of the data directory', () => {
   const copyOf = (data, copy = newPath()) => (cpSync(data, copy, { recursive: true }), copy);
 
-  it('leaves the prepared branches of the original alone', async () => {
+  it('with strict, leaves the prepared branches of the original alone', async () => {
     const [data, branches] = [newPath(), new Map()];
     const finish = (ending) => async (branch) => void branches.set(branch, ending);
     const stock = {
       name: 'stock',
+      isStrict: true,
       begin: async (branch) => ({ prepare: () => finish('prepared')(branch), release() {} }),
       commit: finish('commit'),
       rollback: finish('rollback'),
@@ -340,6 +366,26 @@ describe('a copy of the data directory', () => {
     expect(left).toMatchObject([{ state: 'other-timeline', reason: expect.stringContaining('copied') }]);
     await original.participants.recover(stock);
     expect([...branches.values()]).toEqual(['commit']);
+  });
+
+  it.each([true, false])('never discards keys silently after their commit has expired (strict: %s)', async (strict) => {
+    const [data, books] = [newPath(), sqlite(newSqlite(), { name: 'books', keepDecisionsMs: 1, strict })];
+    const [first, warnings] = [await opened(data), watchWarnings()];
+    const branch = await leaveUndecided(first, books, 'paid', 'commit');
+    await first.close();
+    await (await opened(copyOf(data))).participants.recover(books);
+    await eventually('it is forgotten', () =>
+      books.forget(['other']).then(async () => !(await books.remembersCommit(branch))),
+    );
+    const db = await opened(data);
+    const { open: left } = await db.participants.recover(books);
+    const held = [{ state: 'deciding', reason: expect.stringContaining('keepDecisionsMs') }];
+    expect(left).toMatchObject(strict ? held : []);
+    expect(warnings().includes(`${branch} was rolled back`)).toBe(!strict);
+    await db.participants.decide(branch, 'commit');
+    expect(await db.get('paid')).toBe(true);
+    expect(statesOf(await db.participants.recover(books))).toEqual(['damaged']);
+    await db.participants.forget(books, branch);
   });
 
   it('does not make the original discard keys by recovering their deciding branch first', async () => {

@@ -42,11 +42,11 @@ it('finishes the branches of a restored copy as they were decided, and lets the 
     expect([...state.branches.values()]).toEqual(['commit', 'rollback', 'commit']);
     await sleep(21_000);
     expect(await db.count({ startsWith: featurePrefix('participant') })).toBe(0);
-    // A rollback would be a guess.
     for (const branch of state.branches.keys()) state.branches.set(branch, 'prepared');
-    expect((await db.participants.recover()).open.map((branch) => branch.state)).toEqual(
-      Array(3).fill('other-timeline'),
-    );
+    const strict = await db.participants.recover({ ...participant, isStrict: true });
+    expect(strict.open.map((branch) => branch.state)).toEqual(Array(3).fill('other-timeline'));
+    await sleep(15_000);
+    expect([...state.branches.values()]).toEqual(Array(3).fill('rollback'));
   });
 });
 

@@ -42,6 +42,9 @@ it('commits no key after an abandoned wait for the replica, and warns of asynchr
   await pay();
   expect(warn).toHaveBeenCalledWith(expect.stringContaining('asynchronous replication'), 'DtpWarning');
   const strict = mysql(pool, { name: 'stock', strict: true });
+  await pool.query('SET GLOBAL sync_binlog = 0');
+  await expect(db.transaction((tx) => tx.join(strict))).rejects.toThrow('sync_binlog is 0');
+  await pool.query('SET GLOBAL sync_binlog = 1');
   await expect(db.transaction((tx) => (tx.delete('paid'), tx.join(strict)))).rejects.toThrow(
     'asynchronous replication',
   );

@@ -257,7 +257,7 @@ describe('MariaDB', () => {
     const warnings = [];
     const listen = ({ message }) => warnings.push(message);
     process.on('warning', listen);
-    const stock = maria.make(maria.pool());
+    const stock = mysql(maria.pool(), { name: 'stock', lockTimeoutMs: 60_000 });
     const write = (sql) => sql.query('INSERT INTO legacy VALUES (1)');
     await expect(run(stock, (sql) => write(sql).then(lost))).rejects.toThrow('lost');
     // This one is rolled back after it was prepared.
@@ -269,6 +269,25 @@ describe('MariaDB', () => {
     );
     process.off('warning', listen);
     expect(warnings.filter((text) => text.includes('shop.legacy (MyISAM)'))).toHaveLength(1);
+  });
+
+  it('commits although the search for such tables fails', async () => {
+    const pool = maria.pool();
+    pool.pool.on('connection', (connection) => {
+      const query = connection.query.bind(connection);
+      connection.query = (sql, ...rest) => query(/\.ENGINES/.test(sql.sql ?? sql) ? 'unsupported' : sql, ...rest);
+    });
+    expect(await run(maria.make(pool), () => 'done')).toBe('done');
+  });
+
+  it('with strict, begins no branch on a server that does not flush, but still recovers', async () => {
+    const stock = mysql(maria.pool(), { name: 'stock', strict: true });
+    await strand(stock);
+    await maria.rows('SET GLOBAL innodb_flush_log_at_trx_commit = 2');
+    onTestFinished(() => maria.rows('SET GLOBAL innodb_flush_log_at_trx_commit = 1'));
+    await expect(run(stock, () => {})).rejects.toThrow('innodb_flush_log_at_trx_commit is 2');
+    expect(await db.participants.recover(stock)).toMatchObject({ failures: [] });
+    expect(await valueIn(maria)).toBe(1);
   });
 
   it('with strict, begins no branch beside a table without transactions, but still recovers', async () => {

@@ -37,6 +37,8 @@ export interface Participant<Handle = unknown> extends RecoveryOptions {
    * `prepare` only checks, and `finish` must commit durably. It needs `outcome`.
    */
   readonly decides?: boolean | undefined;
+  /** Recovery leaves a branch to an operator if its rollback cannot be proven. By default it rolls back and warns. */
+  readonly isStrict?: boolean | undefined;
   /**
    * How a deciding branch has ended, from any process. The answer must be durable and final: wait for a branch that can still commit,
    * abort it, or reject.

@@ -8,7 +8,7 @@ import type { Timer } from '../../wire/environment.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import { parseBranchName } from './branch-name.ts';
 import type { Cleanup } from './cleanup.ts';
-import { outcomeOf, type Decision, type Participant } from './participant.ts';
+import { keepDecisionsMsDefault, outcomeOf, participantError, type Decision, type Participant } from './participant.ts';
 import { decisionOf, holdsKeys, type Records, type StoredRecord } from './records.ts';
 import { survey, type Finding } from './survey.ts';
 import { within } from './within.ts';
@@ -30,6 +30,7 @@ const concurrency = 16;
 /** A pool can be pointed at another server at any time, so rollbacks are compared again. */
 const compareEveryMs = 600_000;
 const comparisonsPerPass = 100;
+const tooOld = 'it is older than keepDecisionsMs and its database remembers no commit';
 
 export interface FinishedBranch {
   /** The participant's name. */
@@ -170,6 +171,8 @@ export class Recovery {
     if (finding.state === 'damaged' && finding.prepared !== true && ending !== decision) return;
     if (ending === undefined || ending === decision) {
       if (record !== undefined) this.#cleanup.add(branch, decision, record.queues);
+      else if (finding.isUnrecorded && !this.#handedOver.has(branch))
+        this.#warnOfPresumedRollback(branch, 'this cluster knows no decision for it');
       pass.finished.push({ participant: participant.name, branch, decision });
     } else if (record !== undefined && record.state !== 'finished' && !finding.isCopy) {
       if (await this.#records.markDamaged(branch, record.state)) pass.damaged.push(branch);
@@ -194,12 +197,29 @@ export class Recovery {
     }
     if ((await this.#records.timeline()) !== parseBranchName(branch)?.timeline) return;
     if (state === 'open') {
+      const isPresumed = decision === 'rollback' && this.#mayBeForgotten(participant, record);
+      if (isPresumed && participant.isStrict === true) {
+        const advice = 'Look for its rows in the database, then run dtp participants --commit or --rollback.';
+        throw participantError(
+          'not-ready',
+          participant.name,
+          `branch ${branch} stays undecided, because ${tooOld}.`,
+          advice,
+        );
+      }
       // The marker is deleted only after the release, so the answer was right if this succeeds.
       if ((await this.#records.release(branch, decision)) === undefined) return;
+      if (isPresumed) this.#warnOfPresumedRollback(branch, tooOld);
     } else if (decision !== decisionOf(record))
       return void ((await this.#records.markDamaged(branch, state)) && pass.damaged.push(branch));
     pass.finished.push({ participant: participant.name, branch, decision });
     await this.#retire(branch, decision);
+  }
+
+  /** Whether a commit that a copy of the cluster's data has recovered can have expired. Either clock may be behind. */
+  #mayBeForgotten({ keepDecisionsMs = keepDecisionsMsDefault }: Participant, record: StoredRecord): boolean {
+    const ageMs = this.#router.environment.clock.wallMs() - (parseBranchName(record.branch)?.startedAtMs ?? 0);
+    return Math.max(ageMs, record.unchangedMs) >= keepDecisionsMs;
   }
 
   /** The cleanup keeps a commit, because the transaction's call may still be running and resolves only on that evidence. */
@@ -282,6 +302,13 @@ export class Recovery {
     const isForeign = state === 'other-timeline' || state === 'other-database' || state === 'other-name';
     if (isForeign && prepared === true && nowMs - (this.#firstSeen.get(branch) ?? nowMs) >= foreignMs)
       this.#warnOnce(branch, `branch ${branch} stays prepared and holds its locks. ${reason}`);
+  }
+
+  #warnOfPresumedRollback(branch: string, cause: string): void {
+    this.#warn(
+      `branch ${branch} was rolled back, because ${cause}. If a data directory was copied or the participant was restored, ` +
+        "its transaction may have committed, so check the data. The participant's option strict leaves such a branch to an operator.",
+    );
   }
 
   #warnOfDamage(branch: string): void {

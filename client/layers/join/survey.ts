@@ -39,6 +39,8 @@ export interface Finding extends OpenBranch {
   readonly record: StoredRecord | undefined;
   /** The participant leads to a copy of the branch's database. A copy can prove a commit, but never a rollback. */
   readonly isCopy: boolean;
+  /** It is prepared in this timeline, but the cluster has neither a record nor a kept decision. */
+  readonly isUnrecorded: boolean;
 }
 
 export interface Survey {
@@ -124,13 +126,13 @@ export async function survey(
     failure ??= { error };
     isBlocked = false;
   }
-  const findings = findingsOf(facts, router.environment.clock.wallMs());
+  const findings = findingsOf(facts, router.environment.clock.wallMs(), participant?.isStrict === true);
   if (failure === undefined) return { findings };
   const suffix = ` The check failed: ${messageOf(failure.error)}`;
   return { findings: findings.map((finding) => ({ ...finding, reason: finding.reason + suffix })), failure, isBlocked };
 }
 
-function findingsOf(facts: Facts, nowMs: number): Finding[] {
+function findingsOf(facts: Facts, nowMs: number, isStrict: boolean): Finding[] {
   const records = new Map(facts.records.map((record) => [record.branch, record]));
   return [...new Set([...(facts.prepared ?? []), ...records.keys()])].flatMap((branch) => {
     const name = parseBranchName(branch);
@@ -138,13 +140,14 @@ function findingsOf(facts: Facts, nowMs: number): Finding[] {
     const record = records.get(branch);
     const prepared = facts.prepared?.has(branch) ?? null;
     const isUnrecorded = name.timeline === facts.timeline && facts.unrecorded.has(branch);
-    const diagnosis = isUnrecorded ? ofOtherCopy : diagnose(name.participant, name.timeline, record, facts);
+    // Releases before 0.6.0 keep no rollbacks, and kept ones expire. So such a branch also occurs without a copy.
+    const diagnosis = isUnrecorded && isStrict ? ofOtherCopy : diagnose(name.participant, name.timeline, record, facts);
     const isCopy =
       record !== undefined && prepared === false && awaitingAnswer.includes(diagnosis[0]) && facts.isCopy(record);
     const [state, cause] = isCopy ? inCopy : diagnosis;
     const reason = holdsKeys(record) && state !== 'deciding' ? `${cause} It may hold keys. ${byHand}` : cause;
     const ageMs = Math.max(0, Math.round(nowMs - name.startedAtMs));
-    return [{ participant: name.participant, branch, ageMs, prepared, state, reason, record, isCopy }];
+    return [{ participant: name.participant, branch, ageMs, prepared, state, reason, record, isCopy, isUnrecorded }];
   });
 }
 

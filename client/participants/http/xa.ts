@@ -14,6 +14,7 @@ import {
   type Participant,
 } from '../../layers/join/participant.ts';
 import { invalid, refuseUnknown } from '../../options.ts';
+import { trackPools, type JoinedPools } from '../../transaction/pool-use.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { limits } from '../../wire/limits.ts';
 import {
@@ -42,6 +43,7 @@ const defaultTimeoutMs = 10_000;
 /** The caller's cancel or confirm normally arrives within this time after its deadline. */
 const graceMs = 1_000;
 const pruneEveryMs = 60_000;
+const warnings = { warn: (message: string): void => process.emitWarning(message, 'DtpWarning') };
 
 /** The prefix hides a branch from the service's own recovery. The time comes first, so that old markers form a range. */
 const localPrefix = 'dtx_';
@@ -92,6 +94,7 @@ interface Session<Sql> {
   readonly ending: AbortController;
   readonly timer: NodeJS.Timeout;
   readonly deadlineAtMs: number;
+  readonly pools: JoinedPools;
   branch?: SqlBranch<Sql>;
   /** Null while a request runs, and after the last one. */
   token: string | null;
@@ -131,9 +134,14 @@ class XaService<Sql> {
     const { signal } = session.ending;
     session.token = null;
     try {
-      session.branch ??= (await this.#participant.begin(localName(branch), contextOf(session))) as SqlBranch<Sql>;
+      const tracked = <T>(work: () => T | Promise<T>): Promise<T> =>
+        trackPools(warnings, async () => work(), session.pools);
+      session.branch ??= (await tracked(() =>
+        this.#participant.begin(localName(branch), contextOf(session)),
+      )) as SqlBranch<Sql>;
+      const { handle } = session.branch;
       signal.throwIfAborted();
-      const result = action === 'prepare' ? undefined : await this.#handler(session.branch.handle, payload, branch);
+      const result = action === 'prepare' ? undefined : await tracked(() => this.#handler(handle, payload, branch));
       signal.throwIfAborted();
       if (action === 'call')
         return { status: 200, body: { state: 'open', result, token: (session.token = randomUUID()) } };
@@ -166,6 +174,7 @@ class XaService<Sql> {
       ending: new AbortController(),
       timer: setTimeout(() => void this.#close(session), timeoutMs + graceMs).unref(),
       deadlineAtMs: performance.now() + timeoutMs,
+      pools: new Map(),
       token: null,
       hasConflict: false,
     };

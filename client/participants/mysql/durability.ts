@@ -1,4 +1,4 @@
-/** Commits that count only if a semisynchronous replica has confirmed them. */
+/** Commits that count only if the server has flushed them, and a semisynchronous replica has confirmed them. */
 import { participantError } from '../../layers/join/participant.ts';
 
 export type Rows = (sql: string) => Promise<(string | undefined)[][]>;
@@ -7,6 +7,17 @@ export type Rows = (sql: string) => Promise<(string | undefined)[][]>;
 async function show(rows: Rows, what: 'VARIABLES' | 'STATUS'): Promise<Map<string, string | undefined>> {
   const found = await rows(`SHOW GLOBAL ${what} LIKE 'rpl_semi_sync_%'`);
   return new Map(found.map(([name = '', value]) => [name.replace(/^rpl_semi_sync_(?:master|source)_/i, ''), value]));
+}
+
+/** In MariaDB, `innodb_flush_log_at_trx_commit = 3` flushes too. */
+export async function requireFlushes(participant: string, rows: Rows): Promise<void> {
+  const [[redo, binlog] = []] = await rows('SELECT @@innodb_flush_log_at_trx_commit, IF(@@log_bin, @@sync_binlog, 1)');
+  const refuse = (setting: string): never => {
+    const problem = `${setting}, so a crash could lose a branch.`;
+    throw participantError('not-supported', participant, problem, 'Set it to 1, or omit the option strict.');
+  };
+  if (redo !== '1' && redo !== '3') refuse(`innodb_flush_log_at_trx_commit is ${redo}`);
+  if (binlog !== '1') refuse(`sync_binlog is ${binlog}`);
 }
 
 export class Semisync {

@@ -9,6 +9,13 @@ const selectTables = (schemas: string): string => `
     AND ENGINE IN (SELECT ENGINE FROM information_schema.ENGINES WHERE TRANSACTIONS = 'NO') LIMIT 3`;
 const allSchemas = "NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')";
 
+/** MariaDB reads the first comment, and MySQL the second. */
+const limited = (select: string, ms: number): string =>
+  select.replace(
+    'SELECT',
+    `/*M! SET STATEMENT max_statement_time = ${ms / 1_000} FOR */ SELECT /*+ MAX_EXECUTION_TIME(${ms}) */`,
+  );
+
 export class EngineCheck {
   readonly #settings: SqlSettings;
   #isDue = true;
@@ -22,11 +29,14 @@ export class EngineCheck {
     this.#isDue ||= this.#settings.strict;
   }
 
-  async beforeBranch(rows: Rows): Promise<void> {
+  /** A check that can only warn must not fail the transaction, or delay it by more than `limitMs`. */
+  async beforeBranch(rows: Rows, limitMs: number): Promise<void> {
     if (!this.#isDue) return;
     const { name, strict } = this.#settings;
     this.#isDue = strict;
-    const found = await rows(selectTables(strict ? allSchemas : '= DATABASE()'));
+    const found = strict
+      ? await rows(selectTables(allSchemas))
+      : await rows(limited(selectTables('= DATABASE()'), limitMs)).catch(() => []);
     if (found.length === 0) return void (this.#isDue = false);
     const tables = found.map(([schema, table, engine]) => `${schema}.${table} (${engine})`).join(', ');
     const problem = `a rollback cannot undo changes of tables without transactions, such as ${tables}.`;

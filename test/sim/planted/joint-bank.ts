@@ -193,9 +193,7 @@ export async function tryJointRestore(seed: number): Promise<string[]> {
     await db.participants.list();
     const [node] = await db.status();
     await drawLine(routerOf(db), String(node?.reachable === true && node['line']), {});
-    // The backup was taken before the decision.
-    for await (const { key } of db.list(featurePrefix('participant', 'billing')))
-      await db.set(key, { state: 'open', timeoutMs: 1 });
+    await db.deleteAll({ startsWith: featurePrefix('participant') });
     billing.restart();
     await sleep(recoveryMs);
     const states = (await db.participants.recover()).open.map(({ state }) => state).join();
