@@ -85,7 +85,8 @@ export class SpaceClaims {
   }
 
   addTo(order: { claims?: unknown; fields?: unknown; isBlind?: boolean }, changes: readonly ChangedKey[]): void {
-    order.claims = this.#flatFor(changes);
+    // Nodes below level 6 take no claims, not even an empty list.
+    if (this.#versions.size > 0) order.claims = this.#flatFor(changes);
     order.fields = this.#fields.length > 0 ? this.#fields : undefined;
     order.isBlind = changes.some(
       ({ read, value, changedAs }) => read === 'seen' && value !== null && this.isBlindWrite(changedAs),
