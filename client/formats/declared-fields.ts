@@ -1,5 +1,5 @@
 /** The fields that a schema declares, as commits and the records of spaces state them in JSON (docs/how-features-work.md). */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { types } from 'node:util';
 
 /** The kinds of objects and collections that a place can hold. Without any, the schema leaves the value there as it is. */
@@ -33,7 +33,7 @@ const isObject = (value: unknown): value is Record<string, unknown> =>
 const has = (value: unknown, name: string): boolean => isObject(value) && Object.hasOwn(value, name);
 
 /** It has 30 bits, so that V8 keeps it as a small integer. */
-export const hashOfFields = (text: string): number => createHash('sha256').update(text).digest().readUInt32BE() >>> 2;
+export const hashOfFields = (text: string): number => hash('sha256', text, 'buffer').readUInt32BE() >>> 2;
 
 /** Undefined if the text is malformed. */
 export function parseShape(text: unknown): Shape | undefined {
