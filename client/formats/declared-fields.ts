@@ -11,15 +11,19 @@ export interface Variant {
   readonly each?: Shape;
   /** Other fields pass through. */
   readonly isLoose?: true;
-  /** Its fields are not described: 0 if the schema cannot be read, or else how many levels further out it has begun to repeat. */
+  /** Its fields are not described: 0 if the schema cannot be read, or else the hash of a description that is too long. */
   readonly unknown?: number;
+  /** In the text of a recursive schema, it stands for the variants of the place this many levels further out. */
+  readonly repeats?: number;
 }
 
 export interface UndeclaredField {
   readonly path: readonly unknown[];
   /** `partly` if only some variants declare it, and `loose` if the schema passes it through. */
   readonly kind: 'stripped' | 'loose' | 'partly' | 'unknown';
-  /** It is `loose`, but the schema checks its value, as with zod's `catchall`. */
+  /** A variant may take it without declaring it. */
+  readonly mayPass?: boolean;
+  /** Such a variant checks its value, as with zod's `catchall`. */
   readonly isChecked?: boolean;
 }
 
@@ -27,6 +31,8 @@ export const shapeBytesMax = 16 * 1_024;
 /** Also stands for a definition without a schema. */
 export const noFields = '[]';
 const depthMax = 100;
+/** Bounds the memory that one text takes on a node. */
+const repeatedMax = 100;
 
 const isObject = (value: unknown): value is Record<string, unknown> =>
   Object.prototype.toString.call(value) === '[object Object]';
@@ -40,7 +46,7 @@ export function parseShape(text: unknown): Shape | undefined {
   if (typeof text !== 'string' || Buffer.byteLength(text) > shapeBytesMax) return undefined;
   try {
     const shape: unknown = JSON.parse(text);
-    return isShape(shape, 0) ? shape : undefined;
+    return isShape(shape, 0) ? linked(shape) : undefined;
   } catch {
     return undefined;
   }
@@ -52,20 +58,45 @@ function isShape(value: unknown, depth: number): value is Shape {
   return depth < depthMax && Array.isArray(value) && value.every((each) => isObject(each) && isVariant(each));
 }
 
+/** Replaces each `repeats` by the variants that it stands for, so the result can have cycles. */
+export function linked(shape: Shape, outer: readonly Shape[] = []): Shape {
+  const own = shape.map((variant) => ({ ...variant }));
+  const variantsFor = (variant: Variant): Shape => {
+    const variants = variant.repeats === undefined ? [variant] : (outer.at(-variant.repeats) ?? []);
+    return variants.length > repeatedMax ? [{ unknown: 0 }] : variants;
+  };
+  const place = [...new Set(own.flatMap(variantsFor))];
+  const link = (inner: Shape): Shape => linked(inner, [...outer, place]);
+  for (const variant of own) {
+    variant.each &&= link(variant.each);
+    variant.fields &&= Object.fromEntries(Object.entries(variant.fields).map(([name, inner]) => [name, link(inner)]));
+  }
+  return place;
+}
+
 function inside({ fields, each }: Variant, step: unknown): Shape | undefined {
   return typeof step === 'string' && fields !== undefined && Object.hasOwn(fields, step) ? fields[step] : each;
 }
 
 function shapeAt(shape: Shape, step: unknown): Shape {
-  return shape.flatMap((variant) => (variant.unknown === undefined ? (inside(variant, step) ?? []) : variant));
+  const inner = shape.flatMap((variant) => (variant.unknown === undefined ? (inside(variant, step) ?? []) : variant));
+  // The variants of a recursive union would multiply at each level.
+  return shape.length > 1 ? [...new Set(inner)] : inner;
 }
+
+const shapeAround = (shape: Shape, path: readonly unknown[]): Shape => path.slice(0, -1).reduce<Shape>(shapeAt, shape);
 
 /** Whether a variant declares the field by its name. */
 export function namesField(shape: Shape, path: readonly unknown[]): boolean {
-  return path
-    .slice(0, -1)
-    .reduce<Shape>(shapeAt, shape)
-    .some(({ fields }) => has(fields, path.at(-1) as string));
+  return shapeAround(shape, path).some(({ fields }) => has(fields, path.at(-1) as string));
+}
+
+/** Whether `other` may declare the field in a variant in which `own` does not. */
+export function mayAddField(other: Shape, own: Shape, path: readonly unknown[]): boolean {
+  const [variants, name] = [shapeAround(own, path), path.at(-1) as string];
+  return shapeAround(other, path).some(
+    ({ fields, unknown }, i) => unknown !== undefined || (has(fields, name) && !has(variants[i]?.fields, name)),
+  );
 }
 
 /** An object without named fields is a record, whose keys are data. */
@@ -74,7 +105,7 @@ const catchesAll = ({ fields, each }: Variant, name: string): boolean =>
 
 function kindOf(shape: Shape, name: string): UndeclaredField['kind'] | undefined {
   if (shape.every((variant) => catchesAll(variant, name))) return 'loose';
-  if (shape.every((variant) => inside(variant, name) !== undefined)) return undefined;
+  if (shape.every((variant) => inside(variant, name) !== undefined && !catchesAll(variant, name))) return undefined;
   if (shape.some(({ unknown }) => unknown !== undefined)) return 'unknown';
   if (shape.some((variant) => inside(variant, name) !== undefined)) return 'partly';
   return shape.some(({ isLoose }) => isLoose) ? 'loose' : 'stripped';
@@ -105,8 +136,11 @@ export function undeclaredFields(
       if (found.length >= countMax) return;
       const [value, stays] = [before[name], after !== undefined && has(after, name)];
       const kind = stays || value === undefined ? undefined : kindOf(shape, name);
-      if (kind !== undefined)
-        found.push({ path: [...path, name], kind, isChecked: shape.every((variant) => catchesAll(variant, name)) });
+      if (kind !== undefined) {
+        const isChecked = shape.some((variant) => catchesAll(variant, name));
+        const mayPass = isChecked || kind === 'unknown' || shape.some(({ isLoose }) => isLoose);
+        found.push({ path: [...path, name], kind, mayPass, isChecked });
+      }
       if (typeof value === 'object' && !ArrayBuffer.isView(value))
         visit(shapeAt(shape, name), value, stays ? (after as typeof before)[name] : undefined, [...path, name]);
     }

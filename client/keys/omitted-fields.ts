@@ -16,8 +16,10 @@ export interface Omission {
   readonly stored: unknown;
   /** What the program sees of it. */
   readonly visible: unknown;
-  /** A `loose` one may be deleted on purpose. An `unknown` one is in a row that does not fit the schema, and may be declared. */
+  /** The program does not see these. An `unknown` one is in a row that does not fit the schema, and may be declared. */
   readonly fields: readonly UndeclaredField[];
+  /** The program may have deleted these on purpose. */
+  readonly passed: readonly UndeclaredField[];
 }
 
 export const fieldsTextOf = ({ validator }: SpaceDefinition): string => validator?.declared.text ?? noFields;
@@ -37,7 +39,7 @@ export function omissionOf(key: Key, before: Uint8Array, after: Uint8Array): Omi
     validator.stripAndRead(without(stored, lacking));
   const output = read([]);
   if (output === undefined) {
-    const fields = omitted.filter(({ kind }) => kind !== 'partly');
+    const fields = omitted.filter(({ kind }) => kind === 'stripped' || kind === 'unknown');
     return {
       stored,
       visible: without(
@@ -45,6 +47,7 @@ export function omissionOf(key: Key, before: Uint8Array, after: Uint8Array): Omi
         fields.filter(({ kind }) => kind === 'stripped'),
       ),
       fields,
+      passed: omitted.filter(({ kind, mayPass }) => mayPass === true && kind !== 'unknown'),
     };
   }
   const dropped = new Set(droppedFields(stored, output.value).map(pathText));
@@ -52,7 +55,7 @@ export function omissionOf(key: Key, before: Uint8Array, after: Uint8Array): Omi
   const hidden = omitted.filter(({ path, kind }) =>
     kind === 'stripped' ? valueAt(output.value, path) === undefined : dropped.has(pathText(path)),
   );
-  const loose = omitted.filter(({ path, kind }) => kind === 'loose' && !dropped.has(pathText(path)));
+  const passed = omitted.filter(({ path, mayPass }) => mayPass === true && !dropped.has(pathText(path)));
   // A schema that preprocesses its input can use a field that it does not declare.
   const usesAny = (some: readonly UndeclaredField[]): boolean => differs(output, read(some), read([]));
   const names = usesAny(hidden) ? [...new Set(hidden.map(({ path }) => path.at(-1)))] : [];
@@ -60,7 +63,7 @@ export function omissionOf(key: Key, before: Uint8Array, after: Uint8Array): Omi
   const stripped = hidden
     .filter(({ path }) => !used.has(path.at(-1)))
     .map(({ path }) => ({ path, kind: 'stripped' }) as const);
-  return { stored, visible: output.value, fields: [...stripped, ...loose] };
+  return { stored, visible: output.value, fields: stripped, passed };
 }
 
 /** Undefined for a row that no function can convert, whose replacement is its repair. */

@@ -1,5 +1,5 @@
 /** Reads which fields a schema declares. Standard Schema does not say, so this knows the structures of zod, valibot and arktype. */
-import { shapeBytesMax, type Shape, type Variant } from '../formats/declared-fields.ts';
+import { hashOfFields, linked, shapeBytesMax, type Shape, type Variant } from '../formats/declared-fields.ts';
 import { fieldsOf, partsOf } from './identity/conversions.ts';
 
 export interface DeclaredFields {
@@ -11,10 +11,15 @@ export interface DeclaredFields {
 
 type Parts = Record<string, unknown>;
 
+/** A part of the schema around the current one. `level` counts the objects and collections around it. */
+interface Outer {
+  readonly schema: unknown;
+  readonly level: number;
+}
+
 const vendors = ['zod', 'valibot', 'arktype'];
-const wrappers = 'innerType in out schema options left right wrapped pipe branches structure morphs sequence'.split(
-  ' ',
-);
+const wrappers = 'innerType in out schema left right wrapped pipe structure morphs sequence'.split(' ');
+const unions = ['options', 'branches'];
 const collections = 'element item items rest valueType value catchall variadic prefix optionals postfix index'.split(
   ' ',
 );
@@ -29,10 +34,11 @@ const known = new WeakMap<object, DeclaredFields>();
 export function declaredFieldsOf(schema: { readonly '~standard': { readonly vendor: string } }): DeclaredFields {
   let declared = known.get(schema);
   if (declared !== undefined) return declared;
-  let shape = vendors.includes(schema['~standard'].vendor) ? shapeOf(schema, [], { parts: 0 }) : unreadable;
-  if (Buffer.byteLength(JSON.stringify(shape)) > shapeBytesMax) shape = unreadable;
-  const text = JSON.stringify(shape);
-  known.set(schema, (declared = { shape, text, isComplete: !text.includes(JSON.stringify(unreadable[0])) }));
+  const shape = vendors.includes(schema['~standard'].vendor) ? shapeOf(schema, [], 0, { parts: 0 }) : unreadable;
+  const whole = JSON.stringify(shape);
+  const text = Buffer.byteLength(whole) > shapeBytesMax ? JSON.stringify([{ unknown: hashOfFields(whole) }]) : whole;
+  const isComplete = text === whole && !text.includes(JSON.stringify(unreadable[0]));
+  known.set(schema, (declared = { shape: linked(shape), text, isComplete }));
   return declared;
 }
 
@@ -41,21 +47,26 @@ const typeOf = (parts: Parts): string =>
   String(parts['typeName'] ?? parts['type'])
     .replace(/^Zod/, '')
     .toLowerCase();
-const distinct = (shape: Shape): Shape => [...new Map(shape.map((each) => [JSON.stringify(each), each])).values()];
+const distinct = (shapes: readonly Shape[]): Shape =>
+  [...new Map(shapes.map((each) => [JSON.stringify(each), each])).values()].flat();
 
-function shapeOf(schema: unknown, outer: readonly unknown[], count: { parts: number }): Shape {
+function shapeOf(schema: unknown, outer: readonly Outer[], level: number, count: { parts: number }): Shape {
   if (!isPart(schema)) return [];
-  if (outer.includes(schema)) return [{ unknown: outer.length - outer.indexOf(schema) }];
+  const first = outer.find((each) => each.schema === schema);
+  if (first !== undefined) return first.level === level ? [] : [{ repeats: level - first.level }];
   const parts = partsOf(schema);
   const lazy = parts['getter'] as (() => unknown) | undefined;
   if (++count.parts > partsMax || outer.length > depthMax || (lazy?.length ?? 0) > 0) return unreadable;
-  const shapeOfAll = (inner: readonly unknown[]): Shape =>
-    distinct(inner.flatMap((each) => shapeOf(each, [...outer, schema], count)));
+  const shapesOf = (inner: readonly unknown[], at: number): Shape[] =>
+    inner.map((each) => shapeOf(each, [...outer, { schema, level }], at, count));
   const [wrapped, elements] = [wrappers.flatMap((name) => parts[name]), collections.flatMap((name) => parts[name])];
   // In zod 3, `type` has the schema inside an array or a brand.
   (parts['typeName'] === 'ZodArray' ? elements : wrapped).push(parts['type']);
   wrapped.push(lazy?.(), schema['kind'] === 'alias' ? schema['resolution'] : undefined);
-  return distinct([...variantOf(schema, elements.filter(isPart), shapeOfAll), ...shapeOfAll(wrapped)]);
+  const own = variantOf(schema, elements.filter(isPart), (inner) => distinct(shapesOf(inner, level + 1)));
+  // Equal variants of a union stay apart, or adding a field to one of them might not change the text.
+  const options = unions.flatMap((name) => parts[name]);
+  return distinct([own, shapesOf(options, level).flat(), ...shapesOf(wrapped, level)]);
 }
 
 function variantOf(

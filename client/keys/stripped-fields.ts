@@ -11,8 +11,8 @@ const namesMax = 10;
 
 export class StrippedFields {
   readonly #validator: Validator;
-  /** The rows that were read last. */
-  readonly #rows = new Map<EncodedKey, FieldPath[]>();
+  /** By the name of a field, so that a common one does not displace a rare one: the rows with it that were read last. */
+  readonly #rows = new Map<unknown, Map<EncodedKey, FieldPath>>();
   readonly #reported = new Set<unknown>();
 
   constructor(validator: Validator) {
@@ -20,25 +20,42 @@ export class StrippedFields {
   }
 
   noteRead(key: Key, stored: unknown, output: unknown): void {
-    if (this.#reported.size >= namesMax || !mayHaveDroppedFields(stored, output)) return;
+    if (this.isExhausted || !mayHaveDroppedFields(stored, output)) return;
     const paths = droppedFields(stored, output).filter((path) => !this.#reported.has(path.at(-1)));
     // The option `migrate` removes fields on purpose.
     if (paths.length === 0 || this.#validator.needsMigrate(stored)) return;
-    if (this.#rows.size === rowsMax) this.#rows.clear();
-    this.#rows.set(encodeKey(key), paths.slice(0, namesMax));
+    const encoded = encodeKey(key);
+    for (const path of paths) {
+      const rows = this.#rows.get(path.at(-1)) ?? new Map<EncodedKey, FieldPath>();
+      if (!rows.has(encoded)) setBounded(rows, encoded, path, rowsMax);
+      setBounded(this.#rows, path.at(-1), rows, namesMax);
+    }
   }
 
-  /** The fields that this write erases, as text. It names each only once. */
-  erasedBy(key: Key, written: Uint8Array): string | undefined {
-    const paths = this.#rows.size === 0 ? undefined : this.#rows.get(encodeKey(key));
-    if (paths === undefined) return undefined;
-    this.#rows.delete(encodeKey(key));
-    const value = decodeValue(withoutExpiry(written));
+  /** It names no further fields. */
+  get isExhausted(): boolean {
+    return this.#reported.size >= namesMax;
+  }
+
+  /** The fields that this write erases, as text: `found`, and those of an earlier read. It names each only once. */
+  erasedBy(key: Key, written: Uint8Array, found: readonly FieldPath[]): string | undefined {
+    if (this.#rows.size + found.length === 0) return undefined;
+    const [encoded, paths] = [encodeKey(key), [...found]];
+    for (const rows of this.#rows.values()) {
+      const path = rows.get(encoded);
+      if (path !== undefined && valueAt(decodeValue(withoutExpiry(written)), path) === undefined) paths.push(path);
+      rows.delete(encoded);
+    }
     const fields = paths.filter((path) => {
-      if (this.#reported.has(path.at(-1)) || valueAt(value, path) !== undefined) return false;
+      if (this.isExhausted || this.#reported.has(path.at(-1))) return false;
       this.#reported.add(path.at(-1));
+      this.#rows.delete(path.at(-1));
       return true;
     });
     return fields.length === 0 ? undefined : fields.map(pathText).join(', ');
   }
+}
+
+function setBounded<K, V>(map: Map<K, V>, key: K, value: V, sizeMax: number): void {
+  if (map.set(key, value).size > sizeMax) map.delete(map.keys().next().value as K);
 }

@@ -6,15 +6,12 @@ import { withExpiryOf, withoutExpiry } from '../wire/values/expiry.ts';
 import { schemaVersionOf } from '../wire/values/schema-version.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
 import { droppedFields, pathText, setField, valueAt, type FieldPath } from './field-paths.ts';
+import { madeUpBeside, passesAnyValue } from './field-probes.ts';
 import type { Omission } from './omitted-fields.ts';
 import { isPlainObject } from './indexes.ts';
 import type { Key } from './keys.ts';
 import { schemaVersionFor, spaceOf, type SpaceDefinition } from './space.ts';
 import { convertedOf, stamped, withKey } from './stored.ts';
-
-/** No schema that declares a field accepts this value for it, unless it accepts anything. */
-const marker = Symbol('any value');
-const madeUpName = 'dtp-cluster made-up field';
 
 /**
  * The encoded value with the schema version and the unknown fields of the newer row `stored`.
@@ -71,7 +68,7 @@ class ReplacedRow {
     // A loose schema shows the program fields that it does not declare, and a blind write lacks them.
     const omitted = droppedFields(visible.value, decode(bytes)).filter((path) => !this.#declares(path));
     for (const path of omitted) this.#checkOmitted(path, visible.value, warn);
-    omitted.push(...alsoUnknown);
+    omitted.push(...alsoUnknown.filter((path) => valueAt(visible.value, path) !== undefined));
     return this.#putBack(
       bytes,
       { stored, visible: visible.value },
@@ -81,20 +78,15 @@ class ReplacedRow {
   }
 
   completed(bytes: Uint8Array, omission: Omission): unknown {
-    const { fields } = omission;
+    const { fields, passed } = omission;
     const unclear = fields.find(({ kind }) => kind === 'unknown');
     if (unclear !== undefined)
       throw this.#cannotPutBack(
         unclear.path,
         'the row does not fit the schema; to replace it, delete it in an earlier transaction',
       );
-    const paths = fields.map(({ path }) => path);
-    const whole = this.#putBack(
-      bytes,
-      omission,
-      paths,
-      paths.filter((_, i) => fields[i]?.kind === 'loose'),
-    );
+    const paths = [...fields, ...passed].map(({ path }) => path);
+    const whole = this.#putBack(bytes, omission, paths, paths.slice(fields.length));
     if (this.#space.validator?.tryRead(decodeValue(encodeValue(whole))) !== undefined) return whole;
     throw this.#cannotPutBack(paths[0] as FieldPath, 'the schema is strict');
   }
@@ -102,7 +94,7 @@ class ReplacedRow {
   /** `omitted` has those of the `unknown` fields that the program sees. */
   #putBack(
     bytes: Uint8Array,
-    { stored, visible }: Omit<Omission, 'fields'>,
+    { stored, visible }: Pick<Omission, 'stored' | 'visible'>,
     unknown: FieldPath[],
     omitted: FieldPath[],
   ): unknown {
@@ -147,17 +139,12 @@ class ReplacedRow {
   /** For a field that the program sees. An object that does not pass a made-up field through shows only declared ones. */
   #declares(path: FieldPath): boolean {
     const parent = path.slice(0, -1);
-    return !cached(this.#isLoose, parent, () => this.#passes([...parent, madeUpName])) || !this.#passes(path);
+    return !cached(this.#isLoose, parent, () => this.#passes(madeUpBeside(path))) || !this.#passes(path);
   }
 
-  /** Whether the schema leaves any value of the field as it is. */
   #passes(path: FieldPath): boolean {
-    if (this.#space.validator === undefined) return true;
-    const probe = decode(this.#bytes);
-    const parent = valueAt(probe, path.slice(0, -1));
-    if (!isPlainObject(parent)) return false;
-    setField(parent, path.at(-1), marker);
-    return valueAt(this.#read(probe)?.value, path) === marker;
+    const { validator } = this.#space;
+    return validator === undefined || passesAnyValue(validator, decode(this.#bytes), path);
   }
 
   #read(value: unknown): { readonly value: unknown } | undefined {

@@ -150,7 +150,7 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
         // The holders are needed below, and share this round trip.
         ...obsolete.filter(needsHolder).map(([, entry]) => tx.committedValue(entry.key)),
       ]);
-      if (before.value !== null && value !== null) warnOfErasedFields(routerOf(db), key, value);
+      if (before.value !== null && value !== null) warnOfErasedFields(routerOf(db), key, value, before.value);
       if (admission?.checksEntries === true)
         await requireEntries(routerOf(db), tx, space, admission, row, before.value);
       // A row may keep a value that the build of the index has left out, but no row may get a new one.

@@ -1,11 +1,12 @@
 /** Keeps the stored fields that a versioned definition does not declare. */
 import type { Router } from '../../connection/routing.ts';
-import { namesField, undeclaredFields } from '../../formats/declared-fields.ts';
-import { recordedShape } from '../../formats/space-record.ts';
+import { mayAddField, parseShape, undeclaredFields, type UndeclaredField } from '../../formats/declared-fields.ts';
 import { inspect } from '../../inspect.ts';
-import { acceptedAs, fieldNameOf } from '../../keys/field-paths.ts';
+import { acceptedAs, fieldNameOf, type FieldPath } from '../../keys/field-paths.ts';
+import { madeUpBeside, passesAnyValue, provesDeclared } from '../../keys/field-probes.ts';
 import { omissionOf } from '../../keys/omitted-fields.ts';
 import type { Key } from '../../keys/keys.ts';
+import type { Validator } from '../../keys/schema.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { convertedOf } from '../../keys/stored.ts';
 import { undeclaredAdvice, withUndeclaredFields, withUnknownFields } from '../../keys/unknown-fields.ts';
@@ -13,6 +14,45 @@ import { readRecord } from '../../schemas/records.ts';
 import { withoutExpiry } from '../../wire/values/expiry.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import { writerOf } from './writer.ts';
+
+/** Each probe validates the whole row, so for more fields than this it is cheaper to read the record first. */
+const earlyProbesMax = 10;
+
+/**
+ * Those of the omitted fields that another schema may have added, and that are not provably the writer's. A field that no schema
+ * declares is the program's own data. The record has a schema before any row of it is stored.
+ */
+async function addedByOthers(
+  router: Router,
+  space: SpaceDefinition,
+  row: unknown,
+  omitted: readonly UndeclaredField[],
+): Promise<UndeclaredField[]> {
+  const validator = space.validator as Validator;
+  const isOwn = ({ kind, path }: UndeclaredField): boolean => kind !== 'loose' && provesDeclared(validator, row, path);
+  if (omitted.length <= earlyProbesMax && omitted.every(isOwn)) return [];
+  const { shape, text } = validator.declared;
+  const { fields, otherFields = [] } = await readRecord(router, space.name);
+  const others = [fields, ...otherFields].filter((each) => each !== text).map((each) => parseShape(each) ?? []);
+  return omitted.filter((field) => others.some((other) => mayAddField(other, shape, field.path)) && !isOwn(field));
+}
+
+/** The record cannot tell two unreadable schemas apart. Keeping these fields would undo the deletions of a program that runs alone. */
+function warnIfUnreadable(router: Router, key: Key, row: unknown, erased: readonly UndeclaredField[]): void {
+  const space = spaceOf(key) as SpaceDefinition;
+  const passes = (path: FieldPath): boolean => passesAnyValue(space.validator as Validator, row, path);
+  const paths = new Map(erased.filter(({ kind }) => kind === 'unknown').map(({ path }) => [fieldNameOf(path), path]));
+  const places = new Map([...paths.values()].map(madeUpBeside).map((path) => [fieldNameOf(path), path]));
+  const loose = new Set([...places.values()].filter(passes).map(fieldNameOf));
+  const lost = [...paths.values()].find((path) => loose.has(fieldNameOf(madeUpBeside(path))) && passes(path));
+  if (lost === undefined) return;
+  writerOf(router, space).warnOnce(
+    'unreadable schema',
+    `A write of ${inspect(key)} erases the stored field ${fieldNameOf(lost)}, which the schema of space ${inspect(space.name)} ` +
+      'passes through. The client cannot read this schema, so it cannot tell whether another program has added the field. ' +
+      'If so, raise the version there. To clear a field without this warning, set it to undefined.',
+  );
+}
 
 /** For a newer row. Only the record tells a new field from the program's own data, if a catch-all schema takes both. */
 export async function withNewerFields(
@@ -22,21 +62,12 @@ export async function withNewerFields(
   value: Uint8Array,
 ): Promise<Uint8Array> {
   const space = spaceOf(key) as SpaceDefinition;
-  const omitted = undeclaredFields(
-    space.validator?.declared.shape ?? [],
-    convertedOf(key, stored),
-    decodeValue(withoutExpiry(value)),
-  );
-  const caught = omitted.filter(({ isChecked }) => isChecked).map(({ path }) => path);
-  const others = caught.length === 0 ? [] : recordedShape(await readRecord(router, space.name));
+  const row = convertedOf(key, stored);
+  const omitted = undeclaredFields(space.validator?.declared.shape ?? [], row, decodeValue(withoutExpiry(value)));
+  const caught = omitted.filter(({ isChecked }) => isChecked);
+  const added = (await addedByOthers(router, space, row, caught)).map(({ path }) => path);
   const warn = (text: string): void => writerOf(router, space).warnOnce('kept field', text);
-  return withUnknownFields(
-    key,
-    stored,
-    value,
-    warn,
-    caught.filter((path) => namesField(others, path)),
-  );
+  return withUnknownFields(key, stored, value, warn, added);
 }
 
 /** For any other row. @throws (rejects with) DtpError `space-outdated` if a field cannot be kept. */
@@ -51,15 +82,15 @@ export async function withKeptFields(
   if (omission === undefined) return value;
   const space = spaceOf(key) as SpaceDefinition;
   const dropFields = space.versioning?.droppedSince(inForce) ?? [];
-  let fields = omission.fields.filter(({ path }) => acceptedAs(path, dropFields) === undefined);
-  if (fields.some(({ kind }) => kind === 'loose')) {
-    // A field that no schema declares is the program's own data. The record has a schema before any row of it is stored.
-    const others = recordedShape(await readRecord(router, space.name));
-    fields = fields.filter(({ path, kind }) => kind !== 'loose' || namesField(others, path));
-  }
-  if (fields.length === 0) return value;
-  const merged = withUndeclaredFields(key, stored, value, { ...omission, fields });
-  const names = [...new Set(fields.map(({ path }) => fieldNameOf(path)))].slice(0, 10).join(', ');
+  const stays = ({ path }: UndeclaredField): boolean => acceptedAs(path, dropFields) === undefined;
+  const [fields, candidates] = [omission.fields.filter(stays), omission.passed.filter(stays)];
+  const passed = await addedByOthers(router, space, omission.stored, candidates);
+  const kept = new Set([...fields, ...passed]);
+  const merged = kept.size === 0 ? value : withUndeclaredFields(key, stored, value, { ...omission, fields, passed });
+  const erased = candidates.filter((field) => !kept.has(field));
+  warnIfUnreadable(router, key, omission.stored, erased);
+  if (kept.size === 0) return value;
+  const names = [...new Set([...kept].map(({ path }) => fieldNameOf(path)))].slice(0, 10).join(', ');
   writerOf(router, space).warnOnce(
     'undeclared fields',
     `A write of ${inspect(key)} keeps stored fields that the schema of space ${inspect(space.name)} does not declare: ` +

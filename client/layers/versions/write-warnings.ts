@@ -4,15 +4,18 @@
  */
 import type { Router } from '../../connection/routing.ts';
 import { inspect } from '../../inspect.ts';
+import type { FieldPath } from '../../keys/field-paths.ts';
 import { encodeKey, type Key } from '../../keys/keys.ts';
+import { omissionOf } from '../../keys/omitted-fields.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
-import { decodeOf } from '../../keys/stored.ts';
+import { convertedOf } from '../../keys/stored.ts';
 import { warnOfMissingIndex } from '../../ranges/index-warnings.ts';
 import { readAt, type Stored } from '../../ranges/point-read.ts';
 import { GetCall } from '../../transaction/single.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import { withoutExpiry } from '../../wire/values/expiry.ts';
+import { schemaVersionOf } from '../../wire/values/schema-version.ts';
 import { builtIndexes } from './built-indexes.ts';
 import { writerOf, type SpaceWriter } from './writer.ts';
 
@@ -35,11 +38,12 @@ class SampleRead extends GetCall<Stored> {
 export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value: Value, seen: Value = null): void {
   const space = spaceOf(key) as SpaceDefinition;
   const count = ++writer.writes;
-  if (value !== null) warnOfErasedFields(router, key, value);
+  if (value !== null) warnOfErasedFields(router, key, value, space.indexes.length === 0 ? seen : null);
   const claim = space.versioning === undefined ? 0 : writer.admissionOf(space).admission?.claim;
   // The maintenance of indexes reads every row, and a number has no fields.
   const needsSample =
     value !== null &&
+    seen === null &&
     space.indexes.length === 0 &&
     space.stripped !== undefined &&
     space.validator?.range === undefined;
@@ -47,24 +51,40 @@ export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value:
   const nowMs = router.nowMs();
   if (needsSample && writer.samplesPaidAtMs < nowMs + sampleBurst * sampleIntervalMs) {
     writer.samplesPaidAtMs = Math.max(writer.samplesPaidAtMs, nowMs) + sampleIntervalMs;
-    void sampleRow(router, writer, key, value, seen);
+    void sampleRow(router, writer, key, value);
   }
   if (claim !== 0 || (nowMs < writer.checkedAtMs + intervalMs && !earlyChecks.has(count))) return;
   writer.checkedAtMs = nowMs;
   checkIndexes(router, space, key).catch(ignore);
 }
 
-/** It knows only the rows that have been read. */
-export function warnOfErasedFields(router: Router, key: Key, value: Uint8Array): void {
+/** A newer row keeps its fields, and the option `migrate` removes fields on purpose. */
+function erasedFields(key: Key, before: Value, value: Uint8Array): FieldPath[] {
+  if (before === null || schemaVersionOf(before).version > 1) return [];
+  const validator = spaceOf(key)?.validator;
+  try {
+    if (validator?.hasMigrate === true && validator.needsMigrate(convertedOf(key, before))) return [];
+    const fields = omissionOf(key, before, value)?.fields ?? [];
+    return fields.filter(({ kind }) => kind === 'stripped').map(({ path }) => path);
+  } catch {
+    // This runs lazy parts of the schema that the write does not need, and a warning must not make it fail.
+    return [];
+  }
+}
+
+/** Without `before`, the replaced row, it knows only the rows that have been read. */
+export function warnOfErasedFields(router: Router, key: Key, value: Uint8Array, before: Value): void {
   const space = spaceOf(key) as SpaceDefinition;
-  const fields = space.stripped?.erasedBy(key, value);
+  const { stripped } = space;
+  if (stripped === undefined || stripped.isExhausted) return;
+  const fields = stripped.erasedBy(key, value, erasedFields(key, before, value));
   if (fields === undefined) return;
   const advice =
     'Give each change of the schema a higher version. Then older programs keep new fields, and migrations can rename old ones.';
   writerOf(router, space).warnOnce(
     `erased ${fields}`,
     `A write of ${inspect(key)} erases stored fields that the schema of space ${inspect(space.name)} does not declare: ` +
-      `${fields}. ${advice}`,
+      `${fields}. Other fields may be erased without a further warning. ${advice}`,
   );
 }
 
@@ -76,11 +96,10 @@ async function replacedBy(router: Router, key: Key, written: Uint8Array): Promis
   return (await readAt(router, encodeKey(key), { at: found.version - 1, line: null }, {})).value;
 }
 
-async function sampleRow(router: Router, writer: SpaceWriter, key: Key, value: Uint8Array, seen: Value): Promise<void> {
+async function sampleRow(router: Router, writer: SpaceWriter, key: Key, value: Uint8Array): Promise<void> {
   if (!writer.mayReadRows) return;
   try {
-    decodeOf(key, seen ?? (await replacedBy(router, key, value)));
-    warnOfErasedFields(router, key, value);
+    warnOfErasedFields(router, key, value, await replacedBy(router, key, value));
   } catch (error) {
     // Each refusal is an entry in the audit log.
     if (error instanceof DtpError && error.code === 'not-allowed') writer.mayReadRows = false;

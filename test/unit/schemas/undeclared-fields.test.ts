@@ -218,3 +218,55 @@ it('without a version, every blind write at a modest rate is checked', () =>
     },
     { nodes: 3 },
   ));
+
+describe('without a version, a write names an erased field', () => {
+  const ids = (length) => Array.from({ length }, (_, i) => i);
+  const namesRare = expect.stringMatching(/erases stored fields .*rare/);
+
+  it.each([
+    ['a strict schema', z.strictObject({ a: text }), {}],
+    ['a narrower schema', z.object({ a: z.enum(['new']) }), {}],
+    ['a schema with an index', z.strictObject({ a: text }), { by: { a: (row) => row.a } }],
+  ])('of a row that does not fit %s', (_, schema, options) =>
+    run(async ({ db, sleep }) => {
+      const warnings = warningsOf(db);
+      await db.set(['ticket', 1], { a: 'old', rare: 1 });
+      await db.set(space('ticket', schema, options)(1), { a: 'new' });
+      await sleep(100);
+      expect(warnings).toEqual([namesRare]);
+    }),
+  );
+
+  it('of any row that its transaction has read, and leaves the background reads to blind writes', () =>
+    run(async ({ db, sleep }) => {
+      const [warnings, rows] = [warningsOf(db), space('ticket', z.object({ a: text }))];
+      await db.setMany(ids(301).map((i) => [['ticket', i], i < 299 ? {} : { [`rare${i}`]: 1 }]));
+      await db.transaction(async (tx) => {
+        await Promise.all(ids(300).map((i) => tx.has(rows(i))));
+        for (const i of ids(301)) tx.set(rows(i), {});
+      });
+      await sleep(100);
+      expect(warnings).toEqual([namesRare, namesRare]);
+    }));
+
+  it('of one listed row among many with another field', () =>
+    run(async ({ db }) => {
+      const [warnings, rows] = [warningsOf(db), space('ticket', z.object({ a: text }))];
+      await db.setMany(ids(1_600).map((i) => [['ticket', i], i === 450 ? { rare: 1 } : { common: 1 }]));
+      await db.list(rows.all).toArray();
+      await db.setMany(ids(500).map((i) => [rows(i), {}]));
+      expect(warnings).toContainEqual(namesRare);
+    }));
+});
+
+it('without a version, the check does not fail a write whose schema has a lazy part that throws', () =>
+  run(async ({ db }) => {
+    const later = z3.lazy(() => {
+      throw new Error('not loaded yet');
+    });
+    const key = space('ticket', z3.object({ a: z3.string(), later: later.optional() }), { by: { a: (row) => row.a } })(
+      1,
+    );
+    for (const a of 'xy') await db.set(key, { a });
+    expect(await db.get(key)).toEqual({ a: 'y' });
+  }));

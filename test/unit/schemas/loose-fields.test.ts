@@ -1,0 +1,100 @@
+/** A loose schema shows a program the fields of other programs beside its own data. A write may erase only the latter. */
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { z as z3 } from 'zod/v3';
+import { space } from '../../../client/index.ts';
+import { outdated, run, warningsOf } from './programs.ts';
+
+const text = z.string().optional();
+const keyOf = (schema, version = 1) => space('ticket', schema, { version })(1);
+const catchAll = (fields) => z.object(fields).catchall(z.string());
+const unreadable = (schema) => ({
+  '~standard': { version: 1, vendor: 'other', validate: schema['~standard'].validate },
+});
+const flat = (more) => z.looseObject({ kind: z.enum(['y']), a: text, ...more });
+const union =
+  (object, zod = z) =>
+  (more) => {
+    const a = zod.string().optional();
+    const variant = (kind, fields = {}) => object({ kind: zod.literal(kind), a, ...fields });
+    return zod.union([variant('x', { b: a }), variant('y', more), variant('z')]);
+  };
+const recursive =
+  (schemaOf, zod = z) =>
+  (more) => {
+    const tree = schemaOf({ ...more, child: zod.lazy(() => tree).optional() });
+    return tree;
+  };
+const nested = (row) => ({ kind: 'y', child: { kind: 'y', child: row } });
+
+describe.each([
+  ['a union', union(z.looseObject)],
+  ['a catch-all union', union(catchAll)],
+  ['a recursive schema', recursive(flat), nested],
+  ['a recursive union', recursive(union(z.looseObject)), nested],
+  ['a schema of over 16 KB', (more) => flat({ ...more, ['w'.repeat(17_000)]: text })],
+  ['an unreadable older schema', (more) => (more ? flat(more) : unreadable(flat({})))],
+  ['an unreadable newer schema', (more) => (more ? unreadable(flat(more)) : flat({}))],
+])('with %s', (name, schemaOf, place = (row) => row) => {
+  const [full, bare] = [place({ kind: 'y', a: 'a', b: 'b' }), place({ kind: 'y' })];
+
+  it.each([1, 2])('only the program that added a field in version %i erases it', (version) =>
+    run(async ({ db }) => {
+      const [older, newer] = [keyOf(schemaOf()), keyOf(schemaOf({ b: text }), version)];
+      await db.set(older, bare);
+      for (const write of [
+        () => db.set(older, bare),
+        () => db.transaction(async (tx) => void (await tx.get(older), tx.set(older, bare))),
+      ]) {
+        await db.set(newer, full);
+        await write();
+        expect(await db.get(newer)).toEqual(place({ kind: 'y', b: 'b' }));
+      }
+      await db.set(newer, bare);
+      expect(await db.get(newer)).toEqual(bare);
+    }),
+  );
+
+  it('one schema alone deletes its own data', () =>
+    run(async ({ db }) => {
+      const warnings = warningsOf(db);
+      for (const row of [full, bare]) await db.set(keyOf(schemaOf()), row);
+      expect(await db.get(['ticket', 1])).toEqual(bare);
+      const named = warnings.map((each) => /erases the stored field (\w+)/.exec(each)?.[1]);
+      expect(named).toEqual(name.includes('unreadable older') ? ['b'] : []);
+    }));
+});
+
+it('deletes the field in the variant that declares it, and refuses where it cannot keep it', () =>
+  run(async ({ db }) => {
+    const [older, newer] = [{}, { b: text }].map((more) => keyOf(z.array(union(z.looseObject)(more))));
+    await db.set(newer, [{ kind: 'x', b: 'b' }]);
+    await db.set(older, [{ kind: 'x' }]);
+    expect(await db.get(newer)).toEqual([{ kind: 'x' }]);
+    await db.set(newer, [{ kind: 'y', b: 'b' }]);
+    await expect(db.set(older, [{ kind: 'y' }])).rejects.toMatchObject(outdated({ reason: 'undeclared-field' }));
+  }));
+
+it.each([1, 17_000])('another version of the library is the same schema, with a name of %i bytes', (length) =>
+  run(async ({ db }) => {
+    const warnings = warningsOf(db);
+    const [first, second] = [z3, z].map((zod) => {
+      const schemaOf = recursive(
+        union((fields) => zod.object(fields).passthrough(), zod),
+        zod,
+      );
+      return keyOf(zod.array(schemaOf({ ['w'.repeat(length)]: zod.string().optional() })));
+    });
+    await db.set(first, [nested({ kind: 'y', b: 'b', own: 1 })]);
+    await db.set(second, []);
+    expect([await db.get(first), warnings]).toEqual([[], []]);
+  }),
+);
+
+it('an unreadable schema deletes declared fields and the keys of a record without a warning', () =>
+  run(async ({ db }) => {
+    const [warnings, key] = [warningsOf(db), keyOf(unreadable(flat({ tags: z.record(z.string(), z.number()) })))];
+    await db.set(key, { kind: 'y', a: 'a', tags: { red: 1 } });
+    await db.set(key, { kind: 'y', tags: {} });
+    expect([await db.get(key), warnings]).toEqual([{ kind: 'y', tags: {} }, []]);
+  }));
