@@ -65,8 +65,11 @@ export interface RecordedFunction {
   readonly version: number;
   /** As errors and exports give it. */
   readonly name: string;
-  /** Absent if only the name was confirmed or imported. `previous` is the version of the function before it, or 1. */
-  readonly hashes?: FunctionHashes & { readonly previous: number };
+  /**
+   * Absent for an old function, and if only the name was confirmed or imported. `previous` is the version of the function before it,
+   * or 1. A function with hidden parts has a `token`, by which the process that has recorded it knows it.
+   */
+  readonly hashes?: FunctionHashes & { readonly previous: number; readonly token?: string };
 }
 
 /** A copy of the state key of an index. */

@@ -38,8 +38,8 @@ export interface Conversion {
   readonly convert: MigrationFunction;
 }
 
-/** The record of a space has room for this many of the latest functions. */
-const comparedMax = 16;
+/** The record of a space has room for the hashes of this many of the latest functions, and for the names of the others. */
+const hashedMax = 16;
 
 const stepNames: Record<keyof MigrationStep, true> = { convert: true, keepsIndexes: true, dropFields: true };
 
@@ -49,9 +49,9 @@ export class Versioning implements SchemaVersion {
   readonly oldestReader: number;
   /** The versions that have a function, or had one, in ascending order. */
   readonly functions: readonly number[];
-  /** The functions that must be the recorded ones: those from version `oldestCompared` on, unless a removed one follows. */
+  /** The functions that must be the recorded ones: all that no removed one follows. */
   readonly conversions: readonly Conversion[];
-  readonly oldestCompared: number;
+  readonly oldestHashed: number;
   readonly #space: string;
   readonly #steps: readonly Step[];
 
@@ -64,9 +64,10 @@ export class Versioning implements SchemaVersion {
     this.#steps = Object.entries(migrations).map(([name, step]) => stepOf(name, step, this.version, indexes));
     this.functions = this.#steps.filter(({ convert }) => convert !== undefined).map((step) => step.version);
     this.oldestReader = this.oldestReaderAt(this.version);
-    this.oldestCompared = this.functions.at(-comparedMax) ?? 1;
+    this.oldestHashed = this.functions.at(-hashedMax) ?? 1;
+    const lastRemoved = this.#steps.findLast(({ convert }) => convert === null)?.version ?? 1;
     this.conversions = this.#steps
-      .filter((step) => step.convert && step.version >= this.oldestCompared && !this.refusesRowsBefore(step.version))
+      .filter((step) => step.convert && step.version > lastRemoved)
       .map((step) => ({
         version: step.version,
         previous: this.oldestReaderAt(step.version - 1),

@@ -196,12 +196,11 @@ export function lookupSource(
       const isScan = page.isPoint !== true;
       if (isScan) await confirm(page);
       targets = await targetsOf(page);
-      if (needsCheck(router, lookup.space, true))
+      if (needsCheck(router, lookup.space))
         await checkValues(
           router,
           [...targets.values()].map(({ value }) => [lookup.space, value]),
           options,
-          true,
         );
       if (isFirst && isPresent && isScan) await checkLookup(router, lookup, page.count === 0 && !isLocal());
       return page;

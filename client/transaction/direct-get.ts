@@ -21,7 +21,7 @@ export function getDirectly<R>(
   key: Key,
   view: (version: Version, value: Value) => R,
 ): Promise<R> | null {
-  if (router.directRead === undefined || needsCheck(router, spaceOf(key))) return null;
+  if (router.directRead === undefined || needsCheck(router, spaceOf(key), true)) return null;
   try {
     const entry = readDirectly(router, encodeKey(key));
     return entry && Promise.resolve(view(entry.version, entry.value));

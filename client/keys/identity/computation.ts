@@ -6,6 +6,7 @@ import { types } from 'node:util';
 import { Effects, withoutSideEffects, type Place } from './effects.ts';
 import {
   actingBuiltIns,
+  functionsMax,
   hashOf,
   textOf,
   builtInNameOf,
@@ -19,7 +20,6 @@ import {
 } from './scopes.ts';
 import { parsed, Syntax, type Reference } from './syntax.ts';
 
-const functionsMax = 300;
 const methodsMax = 20;
 const depthMax = 200;
 const sourcesMax = 2_000;
@@ -100,6 +100,9 @@ export class Computation {
   readonly own: unknown[];
   /** Nothing was left out, so equal code and constants give equal results. */
   isComplete = true;
+  /** The outer names in the function behind which something was left out that can change a result, unlike a log or a counter. */
+  readonly hidden = new Set<string>();
+  #part: string | undefined;
   readonly #root: object;
   readonly #scopes = new Map<object, Variables[] | undefined>();
   readonly #written: Step[] = [];
@@ -196,6 +199,11 @@ export class Computation {
     );
   }
 
+  #hide(): void {
+    this.isComplete = false;
+    this.hidden.add(this.#part ?? 'the function itself');
+  }
+
   #add(value: unknown, depth: number): void {
     if (isScalar(value)) return void (this.constants.push(value), this.captured.push(value));
     if (this.#seen.has(value)) return void this.code.push(`again ${[...this.#seen].indexOf(value)}`);
@@ -204,9 +212,12 @@ export class Computation {
     if (builtIn !== undefined) return void this.code.push(builtIn);
     if (typeof value === 'function') return this.#function(value, depth);
     const content = depth < depthMax ? contentOf(value as object) : undefined;
-    this.isComplete &&= content !== undefined;
+    if (content === undefined) this.#hide();
     for (const [name, each] of content ?? []) {
-      if (this.#isWritten({ owner: value, name: name as string, value: each })) continue;
+      if (this.#isWritten({ owner: value, name: name as string, value: each })) {
+        this.#hide();
+        continue;
+      }
       this.cases.add(Array.isArray(value) ? each : name);
       this.#add(name, depth + 1);
       this.#add(each, depth + 1);
@@ -217,10 +228,10 @@ export class Computation {
     if (isNative(fn) && /^\w+$/.test(fn.name)) return void this.code.push(`native ${fn.name}`);
     const source = sourceFor(fn);
     if (isNative(fn)) this.unreadable.add(fn);
-    if (source === undefined || (this.#isTooLarge && fn !== this.#root)) return void (this.isComplete = false);
+    if (source === undefined || (this.#isTooLarge && fn !== this.#root)) return this.#hide();
     const [{ whole, effects }, core] = [source, coreOf(fn, this.#helpersWrite)];
     this.isComplete &&= whole.tokens.length === core.tokens.length && this.#written.length === 0;
-    this.isComplete &&= !whole.usesThis && !whole.isOpaque && !whole.readsCaughtError;
+    if (whole.usesThis || whole.isOpaque || whole.readsCaughtError) this.#hide();
     for (const each of effects.fields) this.fields.add(each);
     for (const each of effects.compared) this.cases.add(each);
     for (const token of core.tokens) {
@@ -235,6 +246,7 @@ export class Computation {
 
   #reference(fn: object, reference: Reference, depth: number): void {
     const { name, path } = reference;
+    if (depth === 0) this.#part = [name, ...path].join('.');
     const steps = this.#stepsTo(fn, reference);
     const [value, rest] = [steps.at(-1)?.value, path.slice(Math.max(0, steps.length - 1)).map((each) => `.${each}`)];
     if (steps.length === 0 && isStandardGlobal(name)) return void this.code.push(`.${name}`, ...rest);
@@ -244,7 +256,7 @@ export class Computation {
       isLeftOut(steps) ||
       steps.some((step, i) => this.#mayChange(step, i === steps.length - 1))
     ) {
-      this.isComplete = false;
+      this.#hide();
       return void this.code.push(
         'variable',
         ...steps.filter(({ owner }) => isLargeClass(owner)).map((step) => `.${step.name}`),

@@ -7,6 +7,7 @@ import { types } from 'node:util';
 import type { SourceHashes } from '../../formats/space-record.ts';
 import { conversionsIn } from './conversions.ts';
 import {
+  functionsMax,
   hashOf,
   isNative,
   isObject,
@@ -21,8 +22,6 @@ import {
 import { Syntax, type Reference } from './syntax.ts';
 import { Computation, termsOf } from './computation.ts';
 
-/** They bound the work for a function that reaches a large part of its program. */
-const functionsMax = 300;
 const valuesMax = 1_000_000;
 
 /** The built-ins that can read fields without their names. */

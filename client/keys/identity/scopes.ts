@@ -6,6 +6,9 @@ import type * as Vm from 'node:vm';
 
 export type Variables = Readonly<Record<string, unknown>>;
 
+/** Bounds the work for a function that reaches a large part of its program. */
+export const functionsMax = 300;
+
 /** An import would fail in a runtime that lacks the module. */
 export const load = (name: string): unknown => Module.createRequire(process.execPath)(`node:${name}`);
 

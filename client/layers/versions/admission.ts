@@ -14,6 +14,7 @@ import type { Handle } from '../handle.ts';
 import { announceBuild, warnOfOwnBuild } from './build-notices.ts';
 import { builtIndexes } from './built-indexes.ts';
 import { isRecorded, recordIfEmpty } from './first-record.ts';
+import { warnOfUnprovenFunctions } from './function-warnings.ts';
 import { writerOf, type Admission } from './writer.ts';
 import { mayWrite, openFunctions, recordForWrite } from '../../schemas/functions/recorded.ts';
 
@@ -76,6 +77,7 @@ async function decide(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?
     if (refusal !== undefined) throw refusal;
   } else if (record.version < version) requireKept(space, record.indexes, record.version);
   if (openFunctions(space, record).length > 0) await recordForWrite(router, space, record);
+  warnOfUnprovenFunctions(router, space);
   warnOfOwnBuild(router, space, record);
   announceBuild(router, space, record);
   const fields = fieldsTextOf(space);

@@ -43,6 +43,11 @@ class FunctionIdentity {
     return { ...this.#source, rows, results: this.#resultsFor(rows).join(' ') };
   }
 
+  /** The parts in which only the made-up rows can show an edit. */
+  get hidden(): string[] {
+    return [...this.#computation.hidden];
+  }
+
   /** The part after the dot stands for what the code does not show. */
   nameAfter(previous: number): string {
     const { code, constants, isComplete } = this.#source;

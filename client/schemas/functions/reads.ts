@@ -1,6 +1,6 @@
 /**
- * Keeps a definition from reading rows that another function of the same number has converted. A function is recorded before its first
- * row is stored, so a handle needs the record only once, after it has met such a row.
+ * Keeps a definition with another function than the recorded one from converting rows, and from misreading converted ones. A function is
+ * recorded before its first row is stored, so a handle needs the record only until it has found its functions there.
  */
 import type { Router } from '../../connection/routing.ts';
 import { noSpaceRecord, type SpaceRecord } from '../../formats/space-record.ts';
@@ -26,22 +26,28 @@ const askEveryMs = 1_000;
 interface Memory {
   readonly nextRequests: Map<string, number>;
   readonly localCopies: Map<string, SpaceRecord>;
+  /** The functions that have converted a row before the handle found any in the record, as `version space`. */
+  readonly usedEarly: Set<string>;
 }
 
 const memories = new WeakMap<Router, Memory>();
 
 function memoryOf(router: Router): Memory {
-  if (!memories.has(router)) memories.set(router, { nextRequests: new Map(), localCopies: new Map() });
+  if (!memories.has(router))
+    memories.set(router, { nextRequests: new Map(), localCopies: new Map(), usedEarly: new Set() });
   return memories.get(router) as Memory;
 }
 
 const mayMisread = ({ likeness }: Finding): boolean => likeness !== 'alike';
 
-/** False if the handle may decode any current row of the space at once, or with `isPast` any row that it has ever had. */
-export function needsCheck(router: Router, space: SpaceDefinition | undefined, isPast = false): boolean {
+export const wasUsedEarly = (router: Router, space: SpaceDefinition, version: number): boolean =>
+  memoryOf(router).usedEarly.has(`${version} ${space.name}`);
+
+/** False if the handle may decode any row of the space at once. `isInstant`: the read is synchronous, so it spans no migration. */
+export function needsCheck(router: Router, space: SpaceDefinition | undefined, isInstant = false): boolean {
   if (space?.versioning === undefined || space.versioning.conversions.length === 0) return false;
   const open = openFunctions(space, knownRecord(router, space.name) ?? noSpaceRecord);
-  return isPast ? open.length > 0 : open.some(mayMisread);
+  return isInstant ? !open.every(mayWrite) : open.length > 0;
 }
 
 /** For rows that have been through the functions up to `last`. @throws (rejects with) DtpError `space-outdated`. */
@@ -62,25 +68,44 @@ export async function checkFunctions(
     localCopies.set(space.name, await readLocalCopy(router, space.name, calls));
     if (openIn(localCopies.get(space.name)).length === 0) return;
   }
-  await refuseAny(router, space, `to ${last}`, openIn, isOther, calls);
+  await refuseAny(router, space, `to ${last}`, openIn, calls);
 }
 
-/** Other code may write once no row needs its function. So it must not convert an older row from the history either. */
+/** Other code may write once the migration has finished, and could then store whatever it has converted before. */
 async function checkConversion(
   router: Router,
   space: SpaceDefinition,
   from: number,
   calls: ReadCalls = {},
 ): Promise<void> {
-  if ((calls.staleMs ?? 0) > 0) return;
   const openIn = (record: SpaceRecord = noSpaceRecord): Finding[] =>
     openFunctions(space, record).filter(({ version }) => version > from);
+  const open = openIn(knownRecord(router, space.name));
+  if (open.length === 0) return;
   try {
-    await refuseAny(router, space, `from ${from}`, openIn, mayWrite, calls);
+    const isLocal = (calls.staleMs ?? 0) > 0 && !open.some(isOther);
+    if (!isLocal || (await openLocally(router, space, openIn, calls)).some(isOther))
+      await refuseAny(router, space, `from ${from}`, openIn, calls);
   } catch (error) {
     // Below feature level 6, no space has a record.
     if (!(error instanceof DtpError) || error.code !== 'not-supported') throw error;
   }
+  for (const { version } of open) memoryOf(router).usedEarly.add(`${version} ${space.name}`);
+}
+
+/** What the nearest node's copy of the record leaves open. */
+async function openLocally(
+  router: Router,
+  { name }: SpaceDefinition,
+  openIn: (record?: SpaceRecord) => Finding[],
+  calls: ReadCalls,
+): Promise<Finding[]> {
+  const [{ localCopies, nextRequests }, question] = [memoryOf(router), `local ${name}`];
+  if (openIn(localCopies.get(name)).length > 0 && router.nowMs() >= (nextRequests.get(question) ?? 0)) {
+    localCopies.set(name, await readLocalCopy(router, name, calls));
+    nextRequests.set(question, router.nowMs() + askEveryMs);
+  }
+  return openIn(localCopies.get(name));
 }
 
 async function refuseAny(
@@ -88,38 +113,40 @@ async function refuseAny(
   space: SpaceDefinition,
   question: string,
   openIn: (record?: SpaceRecord) => Finding[],
-  isRefused: (finding: Finding) => boolean,
   calls: ReadCalls,
 ): Promise<void> {
   const [{ nextRequests }, name] = [memoryOf(router), `${question} ${space.name}`];
   const known = openIn(knownRecord(router, space.name));
-  if (known.length === 0 || (!known.some(isRefused) && router.nowMs() < (nextRequests.get(name) ?? 0))) return;
+  if (known.length === 0 || (!known.some(isOther) && router.nowMs() < (nextRequests.get(name) ?? 0))) return;
   const open = openIn((await readCopy(router, space.name, calls)).record);
-  const refused = open.find(isRefused);
+  const refused = open.find(isOther);
   if (refused !== undefined) throw otherFunctionError(space, refused);
   if (open.length > 0) nextRequests.set(name, router.nowMs() + askEveryMs);
 }
 
 type Values = readonly (readonly [SpaceDefinition | undefined, unknown])[];
 
-/** Call it between reading values and decoding them. `isPast`: they may be from before a migration that has finished. */
-export async function checkValues(router: Router, rows: Values, calls?: ReadCalls, isPast = false): Promise<void> {
+/** Call it between reading values and decoding them. */
+export async function checkValues(router: Router, rows: Values, calls?: ReadCalls): Promise<void> {
   const lastFunctions = new Map<SpaceDefinition, Set<number>>();
   for (const [space, value] of rows)
-    if (space !== undefined && value && needsCheck(router, space, isPast))
+    if (space !== undefined && value && needsCheck(router, space))
       lastFunctions.set(
         space,
         (lastFunctions.get(space) ?? new Set<number>()).add(schemaVersionOf(value as Value).oldestReader),
       );
   for (const [space, versions] of lastFunctions) {
     await checkFunctions(router, space, Math.max(...versions), calls);
-    if (isPast) await checkConversion(router, space, Math.min(...versions), calls);
+    await checkConversion(router, space, Math.min(...versions), calls);
   }
 }
 
 /** For a row that was read with a plain key, and that the caller converts itself. */
-export const checkRow = (router: Router, space: SpaceDefinition, row: object): Promise<void> =>
-  checkFunctions(router, space, rowVersionOf(row).oldestReader);
+export async function checkRow(router: Router, space: SpaceDefinition, row: object): Promise<void> {
+  const { oldestReader } = rowVersionOf(row);
+  await checkFunctions(router, space, oldestReader);
+  await checkConversion(router, space, oldestReader);
+}
 
 /** Passes a page on when its rows may be decoded. */
 export function checkedPage<Page extends { readonly rows: PackedRows }>(
@@ -128,7 +155,7 @@ export function checkedPage<Page extends { readonly rows: PackedRows }>(
   reading: Promise<Page>,
   calls?: ReadCalls,
 ): Promise<Page> {
-  if (![space, ...(tenant?.spaces.values() ?? [])].some((each) => needsCheck(router, each, true))) return reading;
+  if (![space, ...(tenant?.spaces.values() ?? [])].some((each) => needsCheck(router, each))) return reading;
   return reading.then(async (page) => {
     const cells = unpackRows(page.rows);
     const spaceAt = (i: number): SpaceDefinition | undefined =>
@@ -137,7 +164,6 @@ export function checkedPage<Page extends { readonly rows: PackedRows }>(
       router,
       Array.from({ length: cells.length / 3 }, (_, i) => [spaceAt(3 * i), cells[3 * i + 2]] as const),
       calls,
-      true,
     );
     return page;
   });

@@ -1,6 +1,7 @@
 /** Keeps two migration functions from sharing a version number: the record has the function before any row of that version exists. */
 import type { Router } from '../../connection/routing.ts';
 import type { RecordedFunction, SpaceRecord } from '../../formats/space-record.ts';
+import { tokenOf } from '../../keys/identity/scopes.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import type { Conversion, Versioning } from '../../keys/versions.ts';
 import type { OperationOptions } from '../../options.ts';
@@ -49,14 +50,19 @@ export function openFunctions({ versioning }: SpaceDefinition, record: SpaceReco
   let open = findings.get(record)?.get(versioning);
   if (open !== undefined) return open;
   open = versioning.conversions
-    .map((each) => ({ ...each, likeness: likenessOf(each, record), isUsedUp: each.version <= oldestRowOf(record) }))
+    .map((each): Finding => {
+      const [likeness, isUsedUp] = [likenessOf(each, record), each.version <= oldestRowOf(record)];
+      // A name cannot tell an edit from other wording, which must not begin to stop a program when its function grows old.
+      const isTolerated = likeness === 'unproven' && isUsedUp && each.version < versioning.oldestHashed;
+      return { ...each, likeness: isTolerated ? 'alike' : likeness, isUsedUp };
+    })
     .filter(({ likeness }) => likeness !== 'same');
   findings.set(record, (findings.get(record) ?? new WeakMap()).set(versioning, open));
   return open;
 }
 
 export const isOther = ({ likeness }: Finding): boolean => likeness !== 'unrecorded';
-/** A program may store any row that it has converted, so other code writes only when there is nothing left to convert. */
+/** Other code converts no row, so it writes only when there is nothing left to convert. */
 export const mayWrite = ({ likeness, isUsedUp }: Finding): boolean => likeness === 'alike' && isUsedUp;
 const isRefused = (finding: Finding): boolean => isOther(finding) && !mayWrite(finding);
 
@@ -85,6 +91,11 @@ export function requireSameFunctions(
   if (refused !== undefined) throw otherFunctionError(space, refused);
 }
 
+function hashesOf({ convert, previous }: Conversion): NonNullable<RecordedFunction['hashes']> {
+  const { hashes, hidden } = identityOf(convert);
+  return { ...hashes, previous, ...(hidden.length > 0 && { token: tokenOf(convert) }) };
+}
+
 /** Undefined if the record needs no change. */
 function withFunctions(
   space: SpaceDefinition,
@@ -92,12 +103,12 @@ function withFunctions(
   accepted: readonly string[],
 ): SpaceRecord | undefined {
   requireSameFunctions(space, record, accepted);
-  const { oldestCompared } = space.versioning as Versioning;
+  const { oldestHashed } = space.versioning as Versioning;
   const own = openFunctions(space, record)
     .filter((each) => !isOther(each) || accepted.includes(nameOf(each)))
     .map((each) => ({
       ...functionNamed(nameOf(each)),
-      hashes: { ...identityOf(each.convert).hashes, previous: each.previous },
+      ...(each.version >= oldestHashed && { hashes: hashesOf(each) }),
     }));
   const known = [...(record.functions ?? []), ...own];
   // Those of another build, or of a file.
@@ -107,11 +118,15 @@ function withFunctions(
       ({ version, name }) =>
         known.some((each) => each.version === version) && !known.some((each) => each.name === name),
     );
-  if (own.length + others.length === 0) return undefined;
-  const functions = [...known, ...others].filter(({ version, hashes }, i, all) => {
-    const later = all.slice(i).filter((each) => each.version === version && !each.hashes === !hashes);
-    return version >= oldestCompared && later.length <= (hashes ? variantsMax : namesMax);
-  });
+  // A write can only add functions, so it leaves these to the migration.
+  const hasOldHashes = known.some(({ version, hashes }) => version < oldestHashed && hashes !== undefined);
+  if (own.length + others.length === 0 && !hasOldHashes) return undefined;
+  const functions = [...known, ...others]
+    .map((each) => (each.version < oldestHashed ? functionNamed(each.name) : each))
+    .filter(({ version, hashes }, i, all) => {
+      const later = all.slice(i).filter((each) => each.version === version && !each.hashes === !hashes);
+      return later.length <= (hashes ? variantsMax : namesMax);
+    });
   return { ...record, functions };
 }
 
@@ -126,7 +141,9 @@ export async function recordForWrite(router: Router, space: SpaceDefinition, kno
   } catch (error) {
     if (!(error instanceof DtpError) || error.code !== 'not-allowed' || router.settings.readOnly === true) throw error;
     // The owner of the space may have recorded it since `known` was read.
-    if (withFunctions(space, await recordFor(router, space), []) === undefined) return;
+    const now = await recordFor(router, space);
+    requireSameFunctions(space, now);
+    if (openFunctions(space, now).every(mayWrite)) return;
     const advice = 'Run db.migrate(space) as a user with rights on the whole space.';
     const problem = `This user may not record the function for version ${unrecorded.version} of space ${inspect(space.name)}`;
     throw new DtpError(error.code, `${problem}, which binds all its writers. ${advice}`, { space: space.name, advice });

@@ -63,6 +63,7 @@ import {
 } from './states.ts';
 import { targetOf, type Target } from './target.ts';
 import { recordForMigration } from '../functions/recorded.ts';
+import { warnOfUnprovenFunctions } from '../../layers/versions/function-warnings.ts';
 
 export interface MigrationOptions {
   readonly calls: OperationOptions;
@@ -158,8 +159,9 @@ export class Migration {
     return false;
   }
 
-  #recordFunctions(record: SpaceRecord): Promise<void> {
-    return recordForMigration(this.#router, this.#space, record, this.#options.acceptFunctions, this.#options.calls);
+  async #recordFunctions(record: SpaceRecord): Promise<void> {
+    await recordForMigration(this.#router, this.#space, record, this.#options.acceptFunctions, this.#options.calls);
+    warnOfUnprovenFunctions(this.#router, this.#space);
   }
 
   /** A restore gives the entries other versions, so the passes start over after one. */

@@ -1,5 +1,5 @@
 /** The commands keep the rows of two migration functions with one number apart. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { project } from '../cli/project.ts';
 
 const using = (result, define = 'space') =>
@@ -60,4 +60,30 @@ it('other code converts no old row after the migration, until it is confirmed', 
   await defined('migrate', ...confirmation(await defined(...load)));
   await defined(...load);
   expect(await db.get(app.price(1))).toBe(28);
+});
+
+const importOldRow = ({ defined, write }) =>
+  defined('import', write('old.jsonl', '{"key":["price",1],"value":0.29}'), '--schema-version', '1');
+
+it('an import warns that it converts with a part that cannot be compared', async () => {
+  const source = `const times = ((a, b) => a * b).bind(null, 100);
+    export const price = space('price', { version: 2, migrations: { 2: (n) => times(n) } });`;
+  const [target, { app }] = [await project(source), await project(source)];
+  await target.db.migrate(app.price);
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  expect(await importOldRow(target)).toMatchObject({ code: 0 });
+  expect(warn.mock.calls.join()).toContain('first: times.');
+});
+
+it('an import refuses an edited function that many others follow', async () => {
+  const later = Array.from({ length: 20 }, (_, i) => `${i + 3}: (n) => n + 1`).join();
+  const define = (result) =>
+    project(`export const price = space('price', { version: 22, migrations: { 2: (n) => ${result}, ${later} } });`);
+  const [target, source] = [await define(cutting), await define(rounding)];
+  await source.db.set(source.app.price(1), 29);
+  await source.dtp('export', source.file('rows.jsonl'));
+  expect(await target.defined('import', source.file('rows.jsonl'))).toMatchObject(refused);
+  await target.db.migrate(source.app.price);
+  expect(await importOldRow(target)).toMatchObject(refused);
 });

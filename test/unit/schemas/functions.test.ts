@@ -13,7 +13,7 @@ import { identityOf } from '../../../client/schemas/functions/identity.ts';
 import { changeRecord, lastStored, readRecord } from '../../../client/schemas/records.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { inCluster } from '../backup/scene.ts';
-import { outdated, run } from './programs.ts';
+import { outdated, run, warningsOf } from './programs.ts';
 
 const tagged = (o) => ({ ...o, tag: 'x' });
 const inCents = (o) => ({ ...o, price: o.price * 100 });
@@ -144,6 +144,19 @@ describe('the comparison of two functions', () => {
     expect([accepts(source, built, true), accepts(built, source, true)]).toEqual([true, true]);
   });
 
+  it.each([
+    [parsing(100), ['schema.parse']],
+    [withMoney(new Money(100)), ['money.of']],
+    [withTable({ EUR: 100 }), ['cache']],
+    [times.bind(null, 100), ['the function itself']],
+    [counting(0), []],
+    [logging, []],
+    [wrapped(inCents, { keys: [], calls: 0 }), []],
+    [(o) => ({ ...times(100, o), at: new Date(o.at), tags: Object.keys(o.tags).map(Number) }), []],
+  ])('names the parts that can hide an edit (%#)', (convert, parts) => {
+    expect(identityOf(convert).hidden).toEqual(parts);
+  });
+
   it('calls only a copy', () => {
     const [state, log] = [{ keys: [], calls: 0 }, vi.spyOn(console, 'log')];
     onTestFinished(() => log.mockRestore());
@@ -169,6 +182,7 @@ describe('the comparison of two functions', () => {
     onTestFinished(() => connect.mockRestore());
     const using = (helper) => (o) => helper(o);
     expect([inCents, tagged].map((each) => accepts(using(inCents), using(each)))).toEqual([true, false]);
+    expect(identityOf(using(inCents)).hidden).toEqual(['helper']);
   });
 });
 
@@ -304,16 +318,81 @@ it('lets other code with equal results convert no row that it could store, until
     expect(await past.get(cutting(1))).toBe(28);
   }));
 
+it('lets other code convert no row that it could hold until the migration has finished', () =>
+  onOneNode(async ({ db, cluster, sleep }) => {
+    const [rounding, cutting] = [price((n) => Math.round(n * 100)), price((n) => Math.floor(n * 100))];
+    const [early, late] = [await cluster.connect(), await cluster.connect()];
+    await db.set(first(1), 0.29);
+    const held = await early.get(cutting(1));
+    await db.set(rounding(2), 5);
+    await sleep(2_000);
+    for (const read of [
+      () => late.get(cutting(1), { staleMs: 60_000 }),
+      () => late.get(cutting(1)),
+      () => late.list(cutting).toArray(),
+      () => late.transaction((tx) => tx.get(cutting(1))),
+      () => early.get(cutting(1)),
+    ])
+      await expect(read()).rejects.toMatchObject(refused);
+    await db.migrate(rounding);
+    const ofLate = warningsOf(late);
+    await late.set(cutting(3), await late.get(cutting(1)));
+    expect(ofLate).toEqual([]);
+    const ofEarly = warningsOf(early);
+    await early.set(cutting(4), held);
+    expect(ofEarly).toEqual([expect.stringContaining('Read those rows again')]);
+  }));
+
+it('warns each further process once of a hidden part, while rows need the function', () =>
+  onOneNode(async ({ db, cluster }) => {
+    const warningsAt = async (limit, work) => {
+      const [handle, Capped] = [await cluster.connect(), z.number().transform((n) => Math.min(n, limit))];
+      const [warnings, item] = [warningsOf(handle), price((n) => Capped.parse(n) * 100)];
+      for (const id of [2, 3]) await (work === 'write' ? handle.set(item(id), 5) : handle.migrate(item));
+      return warnings;
+    };
+    const warned = [expect.stringMatching(/version 2 .*: Capped\.parse\. .*higher version/)];
+    await db.set(first(1), 3);
+    expect(await warningsAt(5_000, 'write')).toEqual([]);
+    expect(await warningsAt(9_000, 'write')).toEqual(warned);
+    expect(await warningsAt(9_000, 'migrate')).toEqual(warned);
+    expect(await warningsAt(5_000, 'write')).toEqual([]);
+  }));
+
+it('compares the oldest of hundreds of functions', () =>
+  onOneNode(async ({ db }) => {
+    const later = Array.from({ length: 600 }, (_, i) => [i + 3, (n) => n + 1]);
+    const define = (rate, count) => price((n) => n * rate, count + 2, Object.fromEntries(later.slice(0, count)));
+    const [item, edited] = [define(100, 600), define(10, 600)];
+    const { version: at } = await db.set(first(1), 3);
+    await db.set(define(100, 10)(2), 0);
+    await db.set(item(3), 0);
+    await expect(db.migrate(edited)).rejects.toMatchObject(refused);
+    await db.migrate(item);
+    expect((await readRecord(routerOf(db), 'price')).functions.filter(({ hashes }) => hashes)).toHaveLength(16);
+
+    await db.set(edited(3), await db.get(edited(1)));
+    const past = await db.snapshot({ at });
+    expect(await past.get(item(1))).toBe(900);
+    const error = await past.get(edited(1)).catch((each) => each);
+    expect(error).toMatchObject(refused);
+    await db.migrate(edited, { acceptFunctions: [error.details.function] });
+    expect(await past.get(edited(1))).toBe(630);
+  }));
+
 it('checks a local read without a majority', () =>
   run(
     async ({ db, cluster, sleep }) => {
       const [reader, local] = [await cluster.connect(), { staleMs: 60_000 }];
+      await db.set(first(2), { price: 4 });
       await db.set(price(tagged)(1), { price: 3 });
+      await reader.get(['price', 2], local);
       await reader.get(['price', 1], local);
       await sleep(2_000);
       const nearest = routerOf(reader).nearestFor(routerOf(reader).partitionOf(encodeKey(['price', 1])), null);
       for (const node of ['n1', 'n2', 'n3']) if (node !== nearest.id) cluster.crash(node);
       await sleep(2_000);
+      expect(await reader.get(price(tagged)(2), local)).toEqual({ price: 4, tag: 'x' });
       expect(await reader.get(price(tagged)(1), local)).toEqual({ price: 3 });
       await expect(reader.get(price(inCents)(1), local)).rejects.toThrow();
     },
