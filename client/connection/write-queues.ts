@@ -67,6 +67,7 @@ export class QueuedWrite {
   #state: 'unsent' | 'sent' | 'left' = 'unsent';
   #group: unknown;
   #isRepeatable = false;
+  #followsAll = false;
   #send: (() => void) | undefined;
 
   constructor(queue: KeyQueue) {
@@ -79,11 +80,12 @@ export class QueuedWrite {
     queue.unsent ??= this;
   }
 
-  /** Calls `send` as soon as the order allows it, which is usually at once. */
-  whenDue(group: unknown, isRepeatable: boolean, send: () => void): void {
+  /** Calls `send` as soon as the order allows it, which is usually at once. `followsAll` also waits for unexpected refusals. */
+  whenDue(group: unknown, isRepeatable: boolean, send: () => void, followsAll = false): void {
     if (this.#state !== 'unsent') return;
     this.#group = group;
     this.#isRepeatable = isRepeatable;
+    this.#followsAll = followsAll;
     this.#send = send;
     this.#queue.advance();
   }
@@ -91,7 +93,8 @@ export class QueuedWrite {
   trySend(): boolean {
     const queue = this.#queue;
     const send = this.#send;
-    if (send === undefined || (queue.repeatable > 0 && queue.group !== this.#group)) return false;
+    const awaited = this.#followsAll ? queue.sent : queue.repeatable;
+    if (send === undefined || (awaited > 0 && queue.group !== this.#group)) return false;
     this.#send = undefined;
     this.#state = 'sent';
     queue.unsent = this.#later;

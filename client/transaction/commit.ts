@@ -117,7 +117,9 @@ export class Commit implements Exchange {
       this.#route(null);
       this.#leaveQueues();
     };
-    for (const write of queued) write.whenDue(this, true, due);
+    // A newer row stops a set but not a deletion, and the repeated set would bring the row back.
+    const deletes = this.#order.writes.includes(null);
+    for (const write of queued) write.whenDue(this, true, due, deletes);
   }
 
   #leaveQueues(): void {
