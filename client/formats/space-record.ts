@@ -94,6 +94,8 @@ export interface SpaceRecord {
   /** A commit that stores entries claims it. It is absent, and counts as 0, until a second build of the version wants to write. */
   readonly turn?: number | undefined;
   readonly isChangingTurn?: boolean;
+  /** See `adoptionTurnMs`. */
+  readonly turnMs?: number;
   /** The space is a table of the gateway with indexes, so a commit that changes a row must read the table's definition. */
   readonly hasTableIndexes?: boolean;
   /** The name is that of tenants (tenant-keys.ts), and each of their spaces has its own record. */
@@ -122,6 +124,13 @@ export const spaceRecordsMax = 10_000;
 /** A claim is one number: the version in force and, if the commit depends on its index functions, their turn. */
 const turnUnit = schemaVersionMax + 1;
 export const claimFor = (version: number, turn = -1): number => version + (turn + 1) * turnUnit;
+
+/** While no version is in force, only definitions with a version may store rows in an odd turn. */
+export const delaysUnversioned = ({ version, turn = 0 }: SpaceRecord): boolean => version === 0 && turn % 2 === 1;
+
+/** How long such turns go on while the other side waits. All releases repeat a delayed write within 100 ms. */
+export const adoptionTurnMs = ({ turnMs }: SpaceRecord): number =>
+  typeof turnMs === 'number' && turnMs > 150 ? Math.min(turnMs, 2_000) : 150;
 
 /** Negative if the claim is out of date, and positive if the record is. */
 export function compareClaim(claim: number, { version, turn = 0 }: SpaceRecord): number {
@@ -204,6 +213,7 @@ export function encodeSpaceRecord(record: SpaceRecord): Uint8Array {
     details,
     ...(functions !== undefined && { functions }),
     ...(turn !== undefined && { turn, isChangingTurn }),
+    ...(version === 0 && turn !== undefined && { turnMs: adoptionTurnMs(record) }),
     ...(hasTableIndexes === true && { hasTableIndexes }),
     ...(record.fields !== undefined && { fields: record.fields }),
     ...(record.otherFields !== undefined && { otherFields: record.otherFields }),

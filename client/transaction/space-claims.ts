@@ -93,12 +93,12 @@ export class SpaceClaims {
     );
   }
 
-  /** Flat: name, claim. A claim covers its whole space, so one key without a version lowers it to 0. */
+  /** Flat: name, claim. A claim covers its whole space, so one key without a version removes it. */
   #flatFor(changes: readonly ChangedKey[]): (string | number)[] {
     for (const { changedAs } of changes) {
       if (spaceOf(changedAs)?.versioning !== undefined) continue;
       for (const name of [spaceNameOf(changedAs as Key), this.#tenantSpaceOf(changedAs as Key)])
-        if (name !== undefined && this.#versions.has(name) && !this.isExplicit(name)) this.#versions.set(name, 0);
+        if (name !== undefined && this.#versions.has(name) && !this.isExplicit(name)) this.#versions.delete(name);
     }
     const flat: (string | number)[] = [];
     for (const [name, version] of this.#versions) flat.push(name, version && claimFor(version, this.#turns?.get(name)));

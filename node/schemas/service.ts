@@ -1,8 +1,11 @@
 /** Stores the records of versioned spaces, and puts them into force (docs/how-features-work.md). */
 import { restoreKey } from '../../client/formats/ledger/rows.ts';
 import {
+  adoptionTurnMs,
   decodeSpaceRecord,
+  delaysUnversioned,
   encodeSpaceRecord,
+  indexStart,
   isSpaceRow,
   noSpaceRecord,
   prefixesOfSpace,
@@ -34,7 +37,7 @@ import type { ReadEntry } from '../commit/reads/quorum-reads.ts';
 import type { Ledger as TransactionTable } from '../commit/replica/ledger.ts';
 import type { TxnRecord } from '../commit/replica/record.ts';
 import type { SpaceRule, SpaceRules } from '../commit/space-rules.ts';
-import { ClusterRows, type ClusterRowsOptions, type RowPage } from '../ledger/cluster-rows.ts';
+import { ClusterRows, type ClusterRowsOptions, type Row, type RowPage } from '../ledger/cluster-rows.ts';
 import { Tasks, wait, type Task, type TasksOptions } from '../ledger/tasks.ts';
 import { levelRefusal, type LevelSources } from '../membership/level-refusal.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -73,6 +76,7 @@ export class SchemaService implements SpaceRecords {
   readonly #enforcement: Enforcement;
   /** The spaces whose `newestRow` or `otherFields` this node is changing. */
   readonly #raising = new Set<SpaceId>();
+  readonly #endingTurns = new Set<SpaceId>();
   /** The undecided votes in a space that this replica had at the first probe for its rule. They include all from before it. */
   readonly #earlierVotes = new WeakMap<SpaceRule, TxnRecord[]>();
   #requests = 0;
@@ -131,6 +135,15 @@ export class SchemaService implements SpaceRecords {
       this.#tasks.run(this.#raise(id, version, fields), end, end);
     }
     return ['not-ready', `the nodes are recording schema version ${version} of space "${spaceNameOfId(id)}"`];
+  }
+
+  admitUnversioned(id: SpaceId): Refusal {
+    if (!this.#endingTurns.has(id)) {
+      const end = (): void => void this.#endingTurns.delete(id);
+      this.#endingTurns.add(id);
+      this.#tasks.run(this.#endTurn(id), end, end);
+    }
+    return ['not-ready', `writes without a version wait for transactions with lookups in space "${spaceNameOfId(id)}"`];
   }
 
   onRequest(client: Client, message: SpaceRequest): void {
@@ -237,7 +250,8 @@ export class SchemaService implements SpaceRecords {
     return { version, value };
   }
 
-  *#write(id: SpaceId, stored: ReadEntry, wanted: SpaceRecord): Task<ReadEntry> {
+  /** The `renewed` rows get a new version in the same commit. */
+  *#write(id: SpaceId, stored: ReadEntry, wanted: SpaceRecord, renewed: readonly Row[] = []): Task<ReadEntry> {
     const [key, old] = [spaceKeyPrefix + id, decodeSpaceRecord(stored.value)];
     if (stored.value === null && this.#isFull) throw new DtpError(...tooManySpaces);
     if (wanted.version < old.version)
@@ -250,7 +264,10 @@ export class SchemaService implements SpaceRecords {
     const newestRow = Math.max(old.newestRow, wanted.newestRow, wanted.version);
     const value = encodeSpaceRecord({ ...wanted, newestRow });
     if (value.length > spaceRecordBytesMax) throw new DtpError(...recordIsFull);
-    const version = yield* this.#rows.commit([key, stored.version], [key, value, spaceRowKey(id), value]);
+    const version = yield* this.#rows.commit(
+      [key, stored.version, ...renewed.flatMap((row) => [row.key, row.version])],
+      [key, value, spaceRowKey(id), value, ...renewed.flatMap((row) => [row.key, row.value])],
+    );
     this.#options.notices.learn(key, version, value);
     return { version, value };
   }
@@ -261,6 +278,21 @@ export class SchemaService implements SpaceRecords {
     const record = decodeSpaceRecord(stored.value);
     const next = withRows(record, newestRow, fields);
     if (next !== record) yield* this.#write(id, stored, next);
+  }
+
+  /** The transactions that rely on the turn have read the state of an index, so none commits after this. */
+  *#endTurn(id: SpaceId): Task<void> {
+    const seen = decodeSpaceRecord((yield* this.#read(id)).value);
+    if (!delaysUnversioned(seen)) return;
+    if (seen.isChangingTurn !== true) yield* wait<void>((done) => this.#options.after(adoptionTurnMs(seen), done));
+    let stored = yield* this.#read(id);
+    const record = decodeSpaceRecord(stored.value);
+    if (!delaysUnversioned(record) || record.turn !== seen.turn) return;
+    // This stops further transactions, whose reads would keep the states locked.
+    if (record.isChangingTurn !== true) stored = yield* this.#write(id, stored, { ...record, isChangingTurn: true });
+    const from = `${indexStart}\x02${id}\0\0`;
+    const states = yield* this.#rows.all({ from, to: `${from}\xff` });
+    yield* this.#write(id, stored, { ...record, turn: (record.turn as number) + 1, isChangingTurn: false }, states);
   }
 
   /** Writes only the system keys, because the rows come with the backup. A restore that was given up may have left some. */

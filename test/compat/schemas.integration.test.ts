@@ -16,6 +16,10 @@ it('a client of 0.5.0 gets errors that it knows, and cannot take the unique valu
   const [oldUser, user] = [old.space('user', options), space('user', { version: 2, ...options })];
 
   await world.settle(oldDb.set(oldUser(1), { email: 'ann' }));
+  // The lookup takes a turn, for whose end the next write waits.
+  const adopted = space('user', { version: 1, ...options });
+  await world.settle(db.transaction(async (tx) => tx.set('anns', await tx.count(adopted.by.email.equals('ann')))));
+  await world.settle(oldDb.set(oldUser(1), { email: 'ann' }));
   await world.settle(db.set(user(2), { email: 'bob' }));
   expect(await codeOf(oldDb.set(oldUser(3), { email: 'bob' }))).toBe('change-refused');
   expect(await codeOf(oldDb.set(['user', 2], {}))).toBe('change-refused');

@@ -17,7 +17,6 @@ import {
   isVersioned,
   knownTrust,
   notBuilt,
-  requireAgreement,
   requireBuilt,
   type Trust,
 } from '../../ranges/index-state.ts';
@@ -25,11 +24,10 @@ import { checkLookup } from '../../ranges/index-warnings.ts';
 import { lookupPageRows, missingEntryOf, mustMatch, rowOfEntry, type Target } from '../../ranges/lookup.ts';
 import type { Stored } from '../../ranges/point-read.ts';
 import { flagsOf, rowOptionNames, type Row, type RowOptions, type Rows } from '../../ranges/rows.ts';
-import { rowsOfSpace, selectionOf } from '../../ranges/scan.ts';
 import type { Selector } from '../../ranges/selector.ts';
 import { routerOf } from '../../router-of.ts';
+import { compareRows } from '../../schemas/builds/comparison.ts';
 import { withinAttempt } from '../../schemas/builds/wait.ts';
-import type { Listed } from '../../transaction/footprint.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { instantAt } from '../../wire/instants.ts';
 import { packRows, type RowReader } from '../../wire/messages/packed-rows.ts';
@@ -37,9 +35,11 @@ import type { Version } from '../../wire/messages/transaction.ts';
 import { NEWEST } from '../../wire/messages/range-messages.ts';
 import type { Handle } from '../handle.ts';
 import { validateLookup } from '../tenants/lookup-validation.ts';
+import { validateAdoptedLookup } from '../versions/adoption.ts';
 import { entriesOf } from './entries.ts';
 import { attemptsLeftMin } from './inserts.ts';
 import { awaitTurn, rowsChangedBy } from './maintenance.ts';
+import { validateAllRows } from './row-validation.ts';
 import { checkValues, needsCheck } from '../../schemas/functions/reads.ts';
 
 type Found = [entry: EncodedKey, target: Target];
@@ -79,7 +79,6 @@ export function lookUp(
   let own: Found[] | null = null;
   let targets = new Map<EncodedKey, Target>();
   let isDone = false;
-  let comparesAgain = false;
   const read = (key: EncodedKey): Promise<Stored> => tx.committedValue(decodeParts(key));
   let trust: Trust | null = null;
   // Creating and aborting the signal is expensive, so this is called only if a request is needed.
@@ -90,16 +89,16 @@ export function lookUp(
     if (tx.moment.at === NEWEST && isOfOtherBuild(trust?.state, lookup))
       return validateRows(db, tx, lookup, trust?.state);
     if (lookup.family !== undefined) return validateLookup(router, tx, lookup, trust);
+    if (isBeingAdopted(trust?.state, lookup)) return validateAdoptedLookup(router, tx, lookup);
+    // The space is empty, and its first row may come without entries.
+    if (trust === null && lookup.space.versioning !== undefined && !lookup.index.isOfTable)
+      validateAllRows(router, tx, lookup, (await compareRows(router, lookup, tx.moment, 'adoption')).at);
     if (trust === null || tx.moment.at !== NEWEST || !isVersioned(lookup, trust)) return;
     // A later version can write rows without touching these entries, so the commit validates the state too.
     if (attempt.number === 1) tx.footprint.offer([encodeKey(lookup.index.stateKey), trust.version, trust.value]);
     const state = await tx.get(lookup.index.stateKey);
     if (!serves(state, lookup)) throw notBuilt(lookup, state, tx.moment);
     if (isOfOtherBuild(state, lookup)) await validateRows(db, tx, lookup, state);
-    if (!isBeingAdopted(state, lookup) || comparesAgain) return;
-    // The attempt may go on to read a write that bypasses the index. Validating all rows would starve it beside any writer.
-    comparesAgain = true;
-    attempt.beforeCommit('rows', () => requireAgreement(router, lookup, state, tx.moment, {}));
   };
 
   const page = async (count: number): Promise<Found[]> => {
@@ -154,9 +153,6 @@ export function lookUp(
   );
 }
 
-/** By attempt, which may have only so many ranges. */
-const validatedRanges = new WeakMap<object, Map<EncodedKey, Listed>>();
-
 /** Another build can write a matching row without touching the listed entries, so the commit validates all rows. */
 async function validateRows(
   db: Handle<unknown>,
@@ -164,19 +160,12 @@ async function validateRows(
   lookup: LookupDefinition,
   state: unknown,
 ): Promise<void> {
-  const [router, { space, family }, { version }] = [routerOf(db), lookup, state as BuiltState];
+  const [router, { space }, { version }] = [routerOf(db), lookup, state as BuiltState];
   // That conflicts with every write, unlike a lookup in this build's own turn. The lookup is right without the turn too.
   if (tx.attempt().number > 2 && (space.versioning?.version ?? 0) >= version)
     await awaitTurn(db, tx, space, version).catch(() => {});
   const { at } = await awaitComparison(router, lookup, tx.moment, withinAttempt(tx));
-  const ranges = validatedRanges.get(tx.attempt()) ?? new Map<EncodedKey, Listed>();
-  validatedRanges.set(tx.attempt(), ranges);
-  for (const rows of rowsOfSpace(space, family)) {
-    const { range } = selectionOf(rows, router.view.partitions);
-    const listed = ranges.get(range.from) ?? Object.assign(tx.footprint.list(range), { to: range.to, at });
-    listed.at = Math.min(listed.at, at);
-    ranges.set(range.from, listed);
-  }
+  validateAllRows(router, tx, lookup, at);
 }
 
 /** The entries in the lookup's range that the attempt's changes so far will add. */

@@ -24,7 +24,17 @@ export interface AdmissionState {
 /** Bounds memory use if an application derives space names from its data. Forgetting costs only requests. */
 const spacesMax = 10_000;
 
+/** See adoption.ts. */
+interface Adoption {
+  /** The latest turn of definitions with a version that is known to be enforced. */
+  turn?: string;
+  taking?: Promise<void> | undefined;
+  /** The handle's count of disconnections when it was refused a turn. */
+  refusedAt?: number;
+}
+
 export class SpaceWriter {
+  readonly adoption: Adoption = {};
   /** A node has refused this version a write over a newer row. Up to it, transactions read the rows that they replace. */
   outdatedVersion = 0;
   /** The same for a row with an undeclared field. That ends by itself, because a migration may have dropped the field. */

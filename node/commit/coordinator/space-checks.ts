@@ -2,6 +2,7 @@
 import type { Shape } from '../../../client/formats/declared-fields.ts';
 import {
   compareClaim,
+  delaysUnversioned,
   isIndexKey,
   listsFields,
   noSpaceRecord,
@@ -35,6 +36,8 @@ import { isGlobalEntry, nameClashOf } from './tenant-checks.ts';
 export interface SpaceRecords {
   /** Begins to record that the space has rows of this version and schema. Returns why a write of such a row fails meanwhile. */
   admitRows(id: SpaceId, version: number, fields?: string): readonly [ErrorCode, string];
+  /** Begins to give the turn to writers without a version. Returns why their writes fail meanwhile. */
+  admitUnversioned(id: SpaceId): readonly [ErrorCode, string];
   /** Whether the commit belongs to the restore that has closed the cluster. */
   isOfRestore(commit: Pick<PendingCommit, 'body'>): boolean;
 }
@@ -213,6 +216,8 @@ export class SpaceChecks {
         commit,
         ...spaceRecords().admitRows(rule?.id ?? (spaceIdOfKey(key) as SpaceId), rowVersion as number),
       );
+    else if (inForce === 0 && rule !== undefined && rowVersion !== undefined && awaitsTurn(commit, rule))
+      answers.failed(commit, ...spaceRecords().admitUnversioned(rule.id));
     else return true;
     return false;
   }
@@ -240,6 +245,11 @@ export class SpaceChecks {
     answers.tell(commit, addNames<Message>([Tag.failed, commit.request, 'change-refused', why], names));
     answers.failed(commit, 'change-refused', why);
   }
+}
+
+/** A claim without a name is from a definition without indexes. */
+function awaitsTurn({ names: { claims } }: PendingCommit, { name, record }: SpaceRule): boolean {
+  return delaysUnversioned(record) && !(Array.isArray(claims) && claims.includes(name));
 }
 
 function claimOf({ names: { claims } }: PendingCommit, { name }: Pick<SpaceRule, 'name'>): number {

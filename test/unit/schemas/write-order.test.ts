@@ -97,34 +97,36 @@ it('sets of one key are sent together, and do not starve a transaction', () =>
     await Promise.all(writers);
   }));
 
-it.each(['abort', 'timeout', 'close', 'bad option'])('leaves no write waiting after %s, and reports true outcomes', (end) =>
-  run(async ({ db: other, cluster, sleep }) => {
-    for (const [i, obstacle] of Object.values(obstacles).entries())
-      for (const afterMs of [1, 3, 8, 20]) {
-        const [db, stop] = [await cluster.connect(), new AbortController()];
-        const define = (schema, version) => space(`s${i}-${afterMs}`, schema, { version });
-        await other.set(define(Row, 1)(1), { n: 0 });
-        const rows = await obstacle(db, other, define);
-        const options = { signal: stop.signal, timeoutMs: { timeout: afterMs, 'bad option': -1 }[end] };
-        const setBoth = (ids, n) => db.transaction((tx) => ids.forEach((id) => tx.set(rows(id), { n })), options);
-        const calls = Promise.allSettled([
-          db.set(rows(1), { n: 1 }, options),
-          setBoth([1, 2], 2),
-          db.set(rows(1), { n: 3 }, { ...options, keepExpiry: true }),
-          setBoth([2, 1], 4),
-          db.expire(rows(1), null, options),
-          db.add(define(z.number(), 1)(3), 1, options),
-          db.delete(rows(2), options),
-        ]);
-        await sleep(afterMs);
-        if (end === 'abort') stop.abort();
-        if (end === 'close') await db.close();
-        const outcomes = await calls;
-        expect(routerOf(db).writeQueues.isEmpty).toBe(true);
-        await sleep(100);
-        expect(outcomes[(await other.get(rows(1))).n - 1]?.reason?.definite).not.toBe(true);
-        if (end !== 'close') await db.set(rows(1), { n: 5 });
-        await db.close();
-      }
-  }),
+it.each(['abort', 'timeout', 'close', 'bad option'])(
+  'leaves no write waiting after %s, and reports true outcomes',
+  (end) =>
+    run(async ({ db: other, cluster, sleep }) => {
+      for (const [i, obstacle] of Object.values(obstacles).entries())
+        for (const afterMs of [1, 3, 8, 20]) {
+          const [db, stop] = [await cluster.connect(), new AbortController()];
+          const define = (schema, version) => space(`s${i}-${afterMs}`, schema, { version });
+          await other.set(define(Row, 1)(1), { n: 0 });
+          const rows = await obstacle(db, other, define);
+          const options = { signal: stop.signal, timeoutMs: { timeout: afterMs, 'bad option': -1 }[end] };
+          const setBoth = (ids, n) => db.transaction((tx) => ids.forEach((id) => tx.set(rows(id), { n })), options);
+          const calls = Promise.allSettled([
+            db.set(rows(1), { n: 1 }, options),
+            setBoth([1, 2], 2),
+            db.set(rows(1), { n: 3 }, { ...options, keepExpiry: true }),
+            setBoth([2, 1], 4),
+            db.expire(rows(1), null, options),
+            db.add(define(z.number(), 1)(3), 1, options),
+            db.delete(rows(2), options),
+          ]);
+          await sleep(afterMs);
+          if (end === 'abort') stop.abort();
+          if (end === 'close') await db.close();
+          const outcomes = await calls;
+          expect(routerOf(db).writeQueues.isEmpty).toBe(true);
+          await sleep(100);
+          expect(outcomes[(await other.get(rows(1))).n - 1]?.reason?.definite).not.toBe(true);
+          if (end !== 'close') await db.set(rows(1), { n: 5 });
+          await db.close();
+        }
+    }),
 );

@@ -1,0 +1,74 @@
+/** Before a version is in force, a transaction's lookup is serializable with writes that bypass the index. */
+import { expect, it } from 'vitest';
+import { featurePrefix, space } from '../../../client/index.ts';
+import { run } from './programs.ts';
+
+const define = (version) => space('user', { version, by: { city: (u) => u.city } });
+const [before, user] = [define(undefined), define(1)];
+const refused = ['index-not-built', undefined];
+
+/** The rival moves a user to Rome if it is open, after the last comparison of a transaction that closes Rome if it is empty. */
+async function race(db, other, { isEmpty = false, options = {}, own = undefined, rivals = undefined }) {
+  if (!isEmpty) await other.set(before(1), { city: 'Oslo' });
+  const move = async (tx) => (await tx.has(['closed'])) || (rivals?.(tx), tx.set(['user', 2], { city: 'Rome' }));
+  const closing = db.transaction(async (tx) => {
+    if ((await tx.count(user.by.city.equals('Rome'))) === 0) tx.set(['closed'], true);
+    own?.(tx);
+    tx.attempt().beforeCommit('prepare', () => other.transaction(move));
+  }, options);
+  return [await closing.catch(({ code }) => code), await other.get(['closed'])];
+}
+
+it.each([
+  ['a transaction', {}],
+  ['a space without rows', { isEmpty: true }],
+  ['a transaction on a snapshot', { options: { snapshot: true } }],
+  ['a transaction that writes a plain key itself', { own: (tx) => tx.set(['user', 3], {}) }],
+  ['a rival that also uses the definition', { rivals: (tx) => tx.set(user(3), {}) }],
+])('has no write skew for %s', (_name, variant) =>
+  run(async ({ db, cluster }) => expect(await race(db, await cluster.connect(), variant)).toEqual(refused), {
+    nodes: 6,
+  }),
+);
+
+it('has no write skew for a user who may only read the space', () =>
+  run(async ({ db, cluster }) => expect(await race(await cluster.connect({ user: 'ann' }), db, {})).toEqual(refused), {
+    roles: {
+      closer: { read: [['user'], [['user']], featurePrefix('index', 'user'), ['closed']], write: [['closed']] },
+    },
+    users: { ann: ['closer'] },
+  }));
+
+it('reports no error of a function that has seen a row which its lookup missed', () =>
+  run(async ({ db }) => {
+    await db.set(before(1), { city: 'Oslo' });
+    const checking = db.transaction(async (tx) => {
+      const count = await tx.count(user.by.city.equals('Rome'));
+      await db.set(['user', 2], { city: 'Rome' });
+      if (count === 0 && (await tx.has(user(2)))) throw new Error('inconsistent');
+    });
+    await expect(checking).rejects.toMatchObject({ code: 'index-not-built' });
+  }));
+
+it.each([
+  ['with', user, 1],
+  ['without', before, 10],
+])('fails no call beside steady writers %s the version', (_name, written, maxAttempts) =>
+  run(
+    async ({ db, cluster, sleep }) => {
+      await db.set(before(0), { city: 'Oslo' });
+      const other = await cluster.connect();
+      let isDone = false;
+      const write = async (id) => {
+        for (let i = 0; !isDone; i++, await sleep(10)) await other.set(written(id), { city: `town ${i}` });
+      };
+      const count = async (id) => {
+        const store = async (tx) => tx.set(['count', id], await tx.count(user.by.city.equals('Oslo')));
+        for (let i = 0; i < 8; i++) await db.transaction(store, { maxAttempts });
+      };
+      await Promise.all([...[1, 2, 3].map(write), Promise.all([1, 2].map(count)).finally(() => (isDone = true))]);
+      expect(await db.get(['count', 2])).toBe(1);
+    },
+    { nodes: 6 },
+  ),
+);
