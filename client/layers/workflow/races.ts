@@ -1,73 +1,54 @@
-/**
- * Notices a signal that probably went to the loser of a race, and that a later `receive` therefore misses. A promise cannot tell that it
- * has lost, so the evidence is the order of the requests: the run went on without the signal, and did nothing when it came.
- * That allows only a warning, because the function may still await the loser, or rely on it to discard a late answer.
- */
+/** Notes the signals that the function was not seen to wait for, and after which it wants another. lost-signals.ts decides them. */
 import type { StepNames } from './names.ts';
-import type { StepName } from './rows.ts';
 import { isLoser, type Branch } from './scope.ts';
 
-interface PlacedRequest extends StepName {
+interface Step {
+  readonly label: string;
   readonly channels?: readonly string[];
-  readonly turn: number;
   readonly branch?: Branch | undefined;
 }
 
+interface Progress<S = Step> {
+  readonly pending: ReadonlyMap<string, S>;
+  readonly delivered: number;
+}
+
+/** By the label of a receive, the length of the log when the function wanted the next signal. */
+export type Doubts = Map<string, number>;
+
+export const receivesOn = <S extends Step>({ pending }: Progress<S>, channel: string): S[] =>
+  [...pending.values()].filter(({ channels, branch }) => channels?.includes(channel) === true && !isLoser(branch));
+
 export class Races {
+  /** By channel. */
+  readonly doubts = new Map<string, Doubts>();
+  readonly #replay: Progress;
   readonly #names: StepNames;
-  readonly #onLost: (channel: string) => void;
-  /** The open receives, and whether the end of a rival wait has let the run go on. */
-  readonly #receives = new Map<PlacedRequest, { isOvertaken: boolean }>();
   /** By channel, the last signal, until the function asks for the next. */
-  readonly #taken = new Map<string, { readonly branch: Branch | undefined; isIgnored: boolean }>();
-  /** The request whose row began this turn, until the function reacts to it. */
-  #ended: { step: PlacedRequest; channel: string | undefined; isOvertaken: boolean } | undefined;
+  readonly #taken = new Map<string, { readonly step: Step; readonly turn: number; readonly isAwaited: boolean }>();
 
-  constructor(names: StepNames, onLost: (channel: string) => void) {
+  constructor(replay: Progress, names: StepNames) {
+    this.#replay = replay;
     this.#names = names;
-    this.#onLost = onLost;
   }
 
-  /** `channel` is set if the request has got a signal. */
-  onRow(step: PlacedRequest, channel: string | undefined): void {
-    this.#ended = { step, channel, isOvertaken: this.#receives.get(step)?.isOvertaken === true };
-    this.#receives.delete(step);
-    if (channel !== undefined) this.#taken.set(channel, { branch: step.branch, isIgnored: false });
+  onSignal(step: Step, channel: string, isAwaited: boolean): void {
+    if (!isAwaited && receivesOn(this.#replay, channel).length > 0) this.#doubt(step, channel);
+    else this.#taken.set(channel, { step, turn: this.#names.turn, isAwaited });
   }
 
-  onRequest(request: PlacedRequest): void {
-    const rival = this.#ended?.step;
-    this.#ended = undefined;
-    // A step is no rival, because it is usual to begin a receive, take some steps and then await it.
-    if (rival?.kind === 'sleep' || rival?.channels !== undefined)
-      for (const [{ turn }, state] of this.#receives)
-        state.isOvertaken ||= rival.kind === 'sleep' || rival.turn === turn;
-    if (request.channels === undefined) return;
-    this.#receives.set(request, { isOvertaken: false });
-    for (const channel of request.channels) this.#askFor(channel);
-  }
-
-  /** A restart keeps the unread signals of all channels. */
-  onRestart(): void {
-    for (const channel of this.#taken.keys()) this.#askFor(channel);
-  }
-
-  /** For a turn after which the function still runs. */
-  onTurnEnd(): void {
-    const ended = this.#ended;
-    this.#ended = undefined;
-    if (ended?.channel === undefined) return;
-    const { step, channel, isOvertaken } = ended;
-    this.#taken.set(channel, { branch: step.branch, isIgnored: isOvertaken });
-    for (const { channels, turn } of this.#receives.keys()) {
-      const isLater = turn > step.turn && channels?.includes(channel) === true;
-      if (isLater && (isOvertaken || this.#names.descends(turn, step.turn))) return this.#onLost(channel);
+  /** A restart asks for all channels, because it keeps their unread signals. */
+  onAsk(channels: Iterable<string> = this.#taken.keys()): void {
+    for (const channel of channels) {
+      const taken = this.#taken.get(channel);
+      this.#taken.delete(channel);
+      if (taken === undefined || (taken.isAwaited && !isLoser(taken.step.branch))) continue;
+      if (!this.#names.descends(this.#names.turn, taken.turn)) this.#doubt(taken.step, channel);
     }
   }
 
-  #askFor(channel: string): void {
-    const taken = this.#taken.get(channel);
-    this.#taken.delete(channel);
-    if (taken !== undefined && (taken.isIgnored || isLoser(taken.branch))) this.#onLost(channel);
+  #doubt({ label }: Step, channel: string): void {
+    const doubts = this.doubts.get(channel) ?? new Map<string, number>();
+    this.doubts.set(channel, doubts.set(label, this.#replay.delivered));
   }
 }

@@ -8,18 +8,21 @@ import { decodeValue } from '../../wire/values/values.ts';
 import { clockOf } from '../queue/clock.ts';
 import { errorText } from '../queue/error-text.ts';
 import { isA } from '../queue/worker/outage.ts';
+import { TracedPromise } from './awaited.ts';
 import { contextOf, type Request, type Requests } from './context.ts';
 import { missingRows } from './input.ts';
 import { StepNames } from './names.ts';
 import { Races } from './races.ts';
 import { encodeLimited, labelOf, runLimits, type LogRow, type Run, type RunRows } from './rows.ts';
-import { afterMicrotasks, currentBranch, currentPart, inPart, inRun, isLoser, type Branch } from './scope.ts';
+import { afterMicrotasks, asRoot, currentBranch, currentPart, inPart, inRun, isLoser, type Branch } from './scope.ts';
 import { cancelledText, codeField, isFailure, StepFailed, WorkflowCancelled, type Workflow } from './workflow.ts';
 
 export interface Pending extends Request {
   readonly label: string;
-  readonly resolve: (value: never) => void;
+  readonly resolve: (value: never, onTrace?: (isAwaited: boolean) => void) => void;
   readonly reject: (error: Error) => void;
+  /** Set for a `receive`. */
+  readonly traced?: TracedPromise;
   /** The turn in which it was requested. */
   readonly turn: number;
   readonly branch?: Branch | undefined;
@@ -43,8 +46,6 @@ interface Listener {
   readonly onError: (error: unknown) => void;
   /** Timing decides the order of the steps with this label. */
   readonly onRace: (label: string) => void;
-  /** A `receive` misses a signal that went to the loser of a race. */
-  readonly onLostSignal?: (channel: string) => void;
 }
 
 /** A long replay lets the process renew its leases and serve requests this often. */
@@ -88,13 +89,13 @@ export class Replay implements Requests {
   readonly pending = new Map<string, Pending>();
   /** The names of the steps that may have taken effect although they cannot be undone, the latest first. */
   readonly unsettled: string[] = [];
+  readonly races: Races;
   delivered = 0;
   /** The log has a `stop` row. From there on, only cleanup is accepted. */
   isStopped = false;
   readonly #rows: RunRows;
   readonly #listener: Listener;
   readonly #names: StepNames;
-  readonly #races: Races;
   readonly #skipped = new Set<string>();
   readonly #undos: Request[] = [];
   /** The undos of steps that never began. A worker of 0.4.0 runs them, so the log may have their rows. */
@@ -109,6 +110,7 @@ export class Replay implements Requests {
   #owesCancel = false;
   #isCleaningUp = false;
   #stopsBranches = false;
+  #pausedAtMs = 0;
   /** Set during a turn. `isOpen` is false once the function has ended, and `isCancel` says that the row is a cancelled step's. */
   #turn: { isOpen: boolean; readonly isCancel: boolean; readonly step: Pending | undefined } | undefined;
 
@@ -116,7 +118,7 @@ export class Replay implements Requests {
     this.#rows = rows;
     this.#listener = listener;
     this.#names = new StepNames(listener.onRace);
-    this.#races = new Races(this.#names, listener.onLostSignal ?? ignore);
+    this.races = new Races(this, this.#names);
   }
 
   /** Undefined while the function runs. */
@@ -174,17 +176,12 @@ export class Replay implements Requests {
     };
     const onUnhandled = (reason: unknown): void => (isFailure(reason) ? undefined : this.#listener.onError(reason));
     this.#turn = { isOpen: true, isCancel: false, step: undefined };
-    inRun({ onUnhandled, isIsolated: definition.isolateRejections }, call).catch((thrown: unknown) =>
+    inRun({ onUnhandled, isIsolated: definition.isolateRejections }, asRoot(call)).catch((thrown: unknown) =>
       this.#threw(thrown),
     );
     await this.#endTurn();
-    let pausedAtMs = router.nowMs();
-    for (const row of log) {
-      await this.deliver(row);
-      if (router.nowMs() - pausedAtMs < busyMsMax) continue;
-      await this.#yield();
-      pausedAtMs = router.nowMs();
-    }
+    this.#pausedAtMs = router.nowMs();
+    for (const row of log) await this.deliverStored(row);
     if (run.isCompensating) return;
     // Under a new name, a step that was tried would get a new idempotency key, and a wait would begin again or miss its signal.
     for (const [label, { kind }] of Object.entries(run.open)) {
@@ -192,6 +189,14 @@ export class Replay implements Requests {
       const isWanted = kind !== 'transaction' && run.cancel === undefined;
       if ((mayHaveEffect || isWanted) && !this.pending.has(label)) throw this.#diverged(label);
     }
+  }
+
+  async deliverStored(row: LogRow): Promise<void> {
+    const { router } = this.#rows;
+    await this.deliver(row);
+    if (router.nowMs() - this.#pausedAtMs < busyMsMax) return;
+    await this.#yield();
+    this.#pausedAtMs = router.nowMs();
   }
 
   deliver(row: LogRow): Promise<void> {
@@ -270,7 +275,7 @@ export class Replay implements Requests {
 
   restart(value: Uint8Array): Promise<never> {
     if (this.isStopped || isLoser(currentBranch())) return this.#rejectStopped();
-    this.#races.onRestart();
+    this.races.onAsk();
     this.#end({ kind: 'restarted', value });
     return never();
   }
@@ -323,13 +328,13 @@ export class Replay implements Requests {
     assert(!this.pending.has(label), 'two open steps have one label');
     this.#used.rows++;
     if (request.fn !== undefined) this.#used.steps++;
-    return handled(
-      new Promise((resolve, reject) => {
-        const step = { ...request, ...state, ...place, label, resolve, reject };
-        this.pending.set(label, step);
-        this.#races.onRequest(step);
-      }),
-    );
+    const add = (ends: Pick<Pending, 'resolve' | 'reject' | 'traced'>): void =>
+      void this.pending.set(label, { ...request, ...state, ...place, label, ...ends });
+    if (request.channels === undefined) return handled(new Promise((resolve, reject) => add({ resolve, reject })));
+    const traced = new TracedPromise();
+    add({ traced, resolve: traced.resolve.bind(traced), reject: traced.reject.bind(traced) });
+    this.races.onAsk(request.channels);
+    return traced.promise;
   }
 
   #cancel({ kind, begun }: LogRow): void {
@@ -349,7 +354,6 @@ export class Replay implements Requests {
     const { kind, name, undo, timeoutMs, cancelled, context } = step;
     this.pending.delete(step.label);
     this.#names.beginTurn(step.turn, this.pending.size === 0);
-    this.#races.onRow(step, step.channels && row.channel);
     if (step.fn !== undefined) this.#used.steps--;
     if (cancelled === 'before' && this.#ending === undefined) this.#owesCancel = false;
     if (cancelled === 'during' && !row.isCancelled) this.#owesCancel = true;
@@ -367,9 +371,17 @@ export class Replay implements Requests {
     if (row.isCancelled && row.child === undefined && !owesUndo(step, row)) this.#noteSkipped(step);
     if (row.isCancelled) step.reject(new WorkflowCancelled(cancelledText));
     else if (row.error !== undefined) step.reject(new StepFailed(row.error, name, row.code));
-    else if (step.namesChannel === true && row.channel !== undefined)
-      step.resolve({ channel: row.channel, value: valueOf(row) } as never);
+    else if (step.channels !== undefined && row.channel !== undefined) this.#signal(step, row.channel, valueOf(row));
     else step.resolve(valueOf(row));
+  }
+
+  #signal(step: Pending, channel: string, value: never): void {
+    const onTrace = (isAwaited: boolean): void => this.races.onSignal(step, channel, isAwaited);
+    // A function that has no other request can only be waiting for this one.
+    step.resolve(
+      step.namesChannel ? ({ channel, value } as never) : value,
+      this.pending.size > 0 ? onTrace : undefined,
+    );
   }
 
   async #endTurn(): Promise<void> {
@@ -377,7 +389,6 @@ export class Replay implements Requests {
     // Some libraries continue through `process.nextTick`.
     if (this.pending.size === 0 && this.#ending === undefined) await this.#yield();
     this.#turn = undefined;
-    if (this.#ending === undefined) this.#races.onTurnEnd();
     if (this.pending.size > 0) return;
     if (this.#used.cleanups > 0 && this.#ignored.length === 0)
       this.#cleanupBug ??= { kind: 'bug', thrown: misuse(awaitRule) };

@@ -19,6 +19,7 @@ import { accepts, begunBefore, leaseTagOf, mayHaveHiddenSteps, versionError } fr
 import { cancelChildren } from './ending.ts';
 import { argumentOf, readInput } from './input.ts';
 import { Log, mayPass, persist, Superseded } from './log.ts';
+import { findLostSignal } from './lost-signals.ts';
 import { Replay } from './replay.ts';
 import {
   handedOver,
@@ -36,6 +37,7 @@ import { cancelledText, checkWorkflow, type Workflow } from './workflow.ts';
 
 /** A parked run waits for a deployment, and should continue soon after it. */
 const [parkMsMin, parkMsMax] = [100, 60_000];
+const lostSignalTopic = 'lost signal';
 const nameWarningsMax = 20;
 const stuckAfterPostponements = 5;
 
@@ -173,7 +175,18 @@ async function activate(host: Host, log: Log, { claim, signal }: JobRun<Message>
   const replay = await replayed(host, log, input);
   log.begun ??= begunAfterCrash(replay, run, claim.envelope);
   if (idUsedBy !== identityOfRun(run)) await log.commit({ kind: 'reuse', name: '' }, () => ({ end: {} }));
-  return new Activation(host, log, replay, claim.envelope.dueAt).run(signal);
+  const closing = await new Activation(host, log, replay, claim.envelope.dueAt).run(signal);
+  if (host.warnings.has(lostSignalTopic)) return closing;
+  const channel = await findLostSignal(replay, log.entries, async () => {
+    const trial = new Replay(rows);
+    const { value } = argumentOf(definition, rows, run, input);
+    const stored = log.argument?.bytes;
+    const begun = { ...run, length: 0, open: {} };
+    await trial.start({ ...definition, isolateRejections: true }, begun, stored ? decodeValue(stored) : value, []);
+    return trial;
+  });
+  if (channel !== undefined) warn(host, consumer, lostSignalText(rows.id, channel), lostSignalTopic);
+  return closing;
 }
 
 async function replayed(host: Host, log: Log, input: Uint8Array | undefined): Promise<Replay> {
@@ -182,7 +195,6 @@ async function replayed(host: Host, log: Log, input: Uint8Array | undefined): Pr
   if (log.argument.row === undefined) warn(host, consumer, unstorableInputText);
   const replay = new Replay(rows, {
     onError: (error) => consumer.report(error, rows.id),
-    onLostSignal: (channel) => warn(host, consumer, lostSignalText(rows.id, channel), 'lost signal'),
     onRace: (label) => {
       if (host.warnings.size < nameWarningsMax) warn(host, consumer, racingNameText(label));
     },

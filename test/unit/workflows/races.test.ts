@@ -81,6 +81,79 @@ it.each([
   }),
 );
 
+const receive = (wf) => wf.receive('x');
+const deep = async (wf, depth = 20) => await (depth === 0 ? receive(wf) : deep(wf, depth - 1));
+const handling = (wf) => receive(wf).then((value) => wf.step(`handle ${value}`, () => {}));
+const takers = { receive, helper, deep, handling, 'wf.race': (wf) => wf.race([() => receive(wf)]) };
+const rivals = {
+  step: ask,
+  child: (wf) => wf.call('child', 'child', null),
+  wrapper: async (wf) => void (await ask(wf)),
+  value: () => 0,
+};
+const sequels = {
+  'waits for ever': receive,
+  'pauses first': (wf) => pause(wf).then(() => receive(wf)),
+  'races again': (wf) => wf.race([() => receive(wf), () => wf.sleep('long', 1e9)]),
+  'waits by hand': (wf) => pause(wf).then(() => new Promise((end) => receive(wf).then((value) => end(value)))),
+  restarts: (wf) => pause(wf).then(() => wf.restart(true)),
+};
+
+const expectWarnings = (count, signals, fn) => withRun((scene) => checkWarnings(scene, count, signals, fn));
+
+async function checkWarnings({ db, launch, work, sleep, send }, count, signals, fn) {
+  const warnings = warningsOf(db);
+  work(workflow('child', () => {}));
+  await launch(workflow('w', (wf, again) => (again ? 0 : fn(wf)), { stopBranches: false }));
+  await sleep(600);
+  for (let value = 0; value < signals; value++) await send('x', value);
+  await sleep(3_000);
+  expect(warnings).toEqual(Array(count).fill(expect.stringContaining('a signal on the channel x')));
+}
+
+it.each([
+  ...Object.keys(takers).map((taker) => [taker, 'step', 'pauses first']),
+  ...Object.keys(rivals).map((rival) => ['helper', rival, 'waits for ever']),
+  ...Object.keys(sequels).map((sequel) => ['receive', 'child', sequel]),
+])('warns if %s loses to a %s, and the run %s', (taker, rival, sequel) =>
+  expectWarnings(1, 1, (wf) => Promise.race([takers[taker](wf), rivals[rival](wf)]).then(() => sequels[sequel](wf))),
+);
+
+const early = async (wf, take = helper) => {
+  const answer = take(wf);
+  await limit(wf).then(() => pause(wf));
+  await answer;
+};
+
+it('warns of a loser that follows a signal which was awaited late', () =>
+  expectWarnings(1, 2, async (wf) => {
+    await early(wf);
+    await Promise.race([limit(wf).then(() => receive(wf)), ask(wf)]);
+    await sequels['pauses first'](wf);
+  }));
+
+const beside = (wf, take) => [take(wf), limit(wf).then(() => handling(wf))];
+
+it.each(
+  Object.entries({
+    'a late await': (wf, take) => early(wf, take).then(() => next(wf)),
+    'Promise.all': (wf, take) => Promise.all(beside(wf, take)),
+    'Promise.allSettled': (wf, take) => Promise.allSettled(beside(wf, take)),
+    'a late Promise.all': async (wf, take) => {
+      const answers = beside(wf, take);
+      await pause(wf);
+      await Promise.all(answers);
+    },
+    'a listener whose signal the restart keeps': async (wf, take) => {
+      let count = 1;
+      void take(wf).then(() => count++);
+      await pause(wf).then(() => wf.restart(count));
+    },
+  }),
+)('does not warn of %s', async (_what, fn) => {
+  for (const take of [deep, handling]) await expectWarnings(0, 2, (wf) => fn(wf, take));
+});
+
 it.each([
   ['once', 'ends'],
   ['once', 'is cancelled'],
