@@ -184,11 +184,12 @@ const all = [
   'clients',
 ];
 room('node', '^node/(?!(config|invariant|main|own-pauses)[.]ts$)[^/]+$', ...all);
-room('salvage', '^node/salvage/', ...all);
+// A recovery marks the rows of the layers as a restore from a backup does.
+room('salvage', '^node/salvage/', ...all, 'client/layers');
 room('encryption', '^node/encryption/(?!(keyring-file|find-data)[.]ts$)', ...storage, 'claims', 'keyrings');
 const hosting = [...logic, 'node', 'claims', 'client/config', 'keyrings', 'encryption'];
 room('embedded', '^node/embedded/', ...hosting);
-room('main', '^node/(main[.]ts$|process/)', ...hosting, 'embedded', 'admin', 'http', 'healing');
+room('main', '^node/(main[.]ts$|process/)', ...hosting, 'embedded', 'admin', 'http', 'healing', 'salvage');
 
 // Every command-line program uses this module, so that no output is lost.
 room('output', '^client/cli/output/output[.]ts$');

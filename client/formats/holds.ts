@@ -137,6 +137,19 @@ export class HoldRows {
     return Array.from({ length: decode(head)[4] ?? 0 }, (_, i) => this.#partKey(i));
   }
 
+  /** The head and its continuation with other withheld values, which must not be shorter. Empty if `change` returns each as it is. */
+  rewrite(values: readonly Value[], change: (key: Key, value: Value) => Value): [Key, Value][] {
+    const { partitions, writes, existing, claims } = withheldIn(values);
+    const changed = writes.map((each, i) => (i % 2 === 0 ? each : change(writes[i - 1] as Key, each as Value)));
+    if (changed.every((each, i) => each === writes[i])) return [];
+    const [record, written, read, ranges] = decode(values[0] as Value);
+    const [firstPart, ...parts] = partsOf(packr.pack([partitions, changed, existing, claims]));
+    return [
+      [this.head, encode([record, written, read, ranges, parts.length, firstPart as Uint8Array])],
+      ...parts.map((part, i): [Key, Value] => [this.#partKey(i), encode([record, [], [], [], 0, part])]),
+    ];
+  }
+
   /** The writes that delete the hold's rows. */
   release(partitions: readonly number[], partKeys: readonly Key[]): (Key | Value)[] {
     return [...partitions.map((partition) => this.#lockKey(partition)), ...partKeys].flatMap((key) => [key, null]);

@@ -77,6 +77,8 @@ export interface Place {
   readonly config: ClusterConfig;
   readonly id: string;
   readonly acceptLoss: boolean;
+  /** Marks the unfinished work in the staged copy. */
+  readonly markWork: () => Promise<void>;
   /** In the name of the directory to which the data of before is moved. */
   readonly stamp: string;
   /** False for the timeline of another cluster of the same name. */
@@ -88,14 +90,12 @@ export interface Place {
 /** More would only take time. */
 const stepsMax = 100;
 
-type Done = (error: Error | null, restored?: Restored) => void;
-
 /**
  * Checks the copy that was staged, marks it as a store that has forgotten - so that it never votes as its former self, and asks the
- * others for what came later -, and puts it in place. Until the last step nothing of the node's own has changed. Gives StoreError.
+ * others for what came later -, and puts it in place. Until the last step nothing of the node's own has changed. Rejects with StoreError.
  */
-export function restore(staging: Staging, point: Point, place: Place, done: Done): void {
-  const { config, id, acceptLoss, stamp, isOwnCluster, onProgress } = place;
+export async function restore(staging: Staging, point: Point, place: Place): Promise<Restored> {
+  const { config, id, acceptLoss, markWork, stamp, isOwnCluster, onProgress } = place;
   const { disk } = staging;
   const table = openTable(disk);
   let keys: number;
@@ -113,19 +113,17 @@ export function restore(staging: Staging, point: Point, place: Place, done: Done
     }
     isFinal = isAlone(withViewOf(table, config), id);
     if (isFinal && !acceptLoss) throw new LossNotAccepted();
-  } catch (error) {
-    return table.close(() => done(error as Error));
+  } finally {
+    await new Promise<void>((closed) => table.close(closed));
   }
-  table.close(() => {
-    markLost(disk, { above: point.incarnation, why: `it was restored from the recovery point of ${point.takenAt}`, isFinal }, (error) => {
-      if (error !== undefined) return done(error);
-      let movedTo: string | null;
-      try {
-        movedTo = staging.swap(stamp);
-      } catch (failed) {
-        return done(failed as Error);
-      }
-      done(null, { keys, movedTo, isFinal });
-    });
-  });
+  const lost = { above: point.incarnation, why: `it was restored from the recovery point of ${point.takenAt}`, isFinal };
+  const forget = (): Promise<void> =>
+    new Promise((resolve, reject) => markLost(disk, lost, (error) => (error === undefined ? resolve() : reject(error))));
+  await forget();
+  if (isFinal) {
+    await markWork();
+    // Opening the store has removed the note of the loss, which the node must find too.
+    await forget();
+  }
+  return { keys, movedTo: staging.swap(stamp), isFinal };
 }

@@ -5,7 +5,7 @@ import type { MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import type { Environment } from '../../client/wire/environment.ts';
 import type { Work } from '../../client/wire/messages/work.ts';
 import { checkMajorities, MajorityLost } from '../admin/restore-majority.ts';
-import { isAlone, LossNotAccepted, pointFor, restore, type Restored } from '../admin/restore.ts';
+import { isAlone, LossNotAccepted, pointFor, restore } from '../admin/restore.ts';
 import type { ClusterConfig } from '../config.ts';
 import { convertTable } from '../encryption/convert-table.ts';
 import { ensureCipherIn, readKeyring, withNewKey } from '../encryption/keyring-file.ts';
@@ -15,6 +15,8 @@ import { surveyMembers } from './restore-survey.ts';
 import { lockDirectory, lockName } from '../runtime/directory-lock.ts';
 import type { NodeEnding as Ending } from '../runtime/exit-codes.ts';
 import { lockFile } from '../runtime/file-lock.ts';
+import { markWorkInPoint } from '../salvage/mark-work.ts';
+import { offlineRuntime } from '../salvage/offline-runtime.ts';
 import { say } from '../runtime/output.ts';
 import { keepToOwner } from '../runtime/rights.ts';
 import { isInterrupted, keptPoints, readNote, Staging } from '../runtime/staging.ts';
@@ -150,11 +152,10 @@ export async function restoreFrom(from: string, how: RestoreArguments): Promise<
     return refuse(error);
   };
   if (masterKeys !== undefined) await encryptStaged(staging, point, masterKeys, directory).catch(abandon);
-  const { keys, movedTo, isFinal } = await new Promise<Restored>((resolve, reject) => {
-    restore(staging, point, { ...how, isOwnCluster }, (error, restored) =>
-      restored === undefined ? reject(error) : resolve(restored),
-    );
-  }).catch(abandon);
+  const runtime = offlineRuntime(how.environment, staging.disk);
+  const markWork = (): Promise<void> => markWorkInPoint({ runtime, config, node: id, noted: config.toldView ?? null });
+  const place = { ...how, isOwnCluster, markWork };
+  const { keys, movedTo, isFinal } = await restore(staging, point, place).catch(abandon);
   await lock.release();
   const { takenAt } = point;
   const { bytes } = staging;

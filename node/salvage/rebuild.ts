@@ -21,6 +21,7 @@ import { levelOfLists } from '../store/identity/stored-placement.ts';
 import { newTimeline, timelineKey } from '../store/identity/stored-timeline.ts';
 import { newStoreId } from '../store/meta.ts';
 import { Kind } from '../store/records.ts';
+import { markTicks, markWork } from './mark-work.ts';
 import { OfflineStore, type OfflineRuntime } from './offline-store.ts';
 import type { Survivor } from './survivor.ts';
 import type { Write } from './transactions.ts';
@@ -67,7 +68,9 @@ export async function rebuild(options: RebuildOptions): Promise<VersionedView | 
     for (const notice of data.store.notices.read()) merge.add(notice.key, notice);
     merge.observe(Math.max(data.clock.now, data.ledger.readWatermarks.ceiling));
   }
-  const version = merge.newest + 1;
+  const partitions = former.partitionsWhere(() => true);
+  for (const target of targets.values()) await markWork(target, partitions);
+  const version = merge.newest + markTicks + 1;
   merge.reserved.set(timelineKey, { version, value: newTimeline(randomUint32, true, newStoreId(randomUint32)) });
   if (view !== null) merge.reserved.set(viewKey, { version, value: encodeView(view) });
   for (const [key, write] of merge.reserved) merge.install(key, write);

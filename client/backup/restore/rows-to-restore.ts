@@ -3,7 +3,7 @@ import { discardedRow } from '../../formats/holds.ts';
 import { recordToRestore } from '../../layers/join/restored.ts';
 import { valueToRestore } from '../../layers/queue/rows/restored.ts';
 import { isHoldKey, isInHoldRange } from '../../wire/placement/hold-range.ts';
-import type { Row, Rows } from '../rows.ts';
+import { isSameValue, type Pair, type Row, type Rows } from '../rows.ts';
 
 export const restoredValue = ({ key, version, value }: Row): Row['value'] =>
   valueToRestore(key, version, recordToRestore(key, value));
@@ -35,6 +35,16 @@ export async function* rowsToRestore(
       return value === row.value ? row : { ...row, value, original: row };
     });
   }
+}
+
+/** For a restore into a running cluster. Work whose row has not changed since has forgotten nothing, and gets no mark. */
+export async function* withMarkedWork(batches: AsyncIterable<readonly Pair[]>): AsyncGenerator<Pair[]> {
+  for await (const pairs of batches)
+    yield pairs.map((pair): Pair => {
+      const [wanted, found] = pair;
+      if (wanted === undefined || (found !== undefined && isSameValue(wanted, found))) return pair;
+      return [{ ...wanted, value: valueToRestore(wanted.key, wanted.version, wanted.value) }, found];
+    });
 }
 
 function asDiscarded(row: Row): RowToRestore | undefined {

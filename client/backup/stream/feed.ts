@@ -1,13 +1,10 @@
 /** What a continuous backup asks of the cluster. */
 import { asking } from '../../ranges/page-call.ts';
-import { featureOf } from '../../keys/feature-keys.ts';
-import { decodeKey } from '../../keys/keys.ts';
 import { accessKey } from '../../wire/auth/access-record.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { addNames } from '../../wire/messages/fields.ts';
 import { Tag } from '../../wire/messages/messages.ts';
 import { RangeFlag, type Watch } from '../../wire/messages/range-messages.ts';
-import { featureRange } from '../../wire/placement/feature-range.ts';
 import type { Key, Value, Version } from '../../wire/messages/transaction.ts';
 import { rowsIn, type RawCluster } from '../cluster.ts';
 import { allKeys, type Row } from '../rows.ts';
@@ -71,20 +68,6 @@ export async function awaitFlush({ calls }: RawCluster, served: Version): Promis
     Tag.statusIs,
   );
   return (answer as { flushVersion?: Version }).flushVersion ?? null;
-}
-
-/** Whether the row only says that a worker of a queue is alive. No such worker runs in a restored database. */
-export function isSignOfLife({ key, value }: Row): boolean {
-  if (value === null || !key.startsWith(featureRange.from)) return false;
-  let parts: readonly unknown[];
-  try {
-    parts = decodeKey(key) as readonly unknown[];
-  } catch {
-    // Nodes accept any bytes as a key.
-    return false;
-  }
-  const hasWorkers = ['queue', 'saga', 'workflow'].includes(featureOf(parts)?.feature ?? '');
-  return hasWorkers && (parts[0] as unknown[])[3] === 'control' && parts[1] === 'lease';
 }
 
 export const hasCode = (error: unknown, code: string): boolean => error instanceof DtpError && error.code === code;

@@ -1,4 +1,5 @@
 /** Whether a database loses nothing if it passes over a run of another one. */
+import { isSignOfLife } from '../../layers/queue/rows/restored.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { EntryKind } from '../../formats/ledger/entry.ts';
 import { changesIn, decodePart } from '../../formats/ledger/pending.ts';
@@ -11,7 +12,6 @@ import { BackupFault, unlessDamaged } from '../fault.ts';
 import { reconcile } from '../restore/reconcile.ts';
 import { allKeys, isSameValue, join, type Pair, type Row } from '../rows.ts';
 import type { Branch, Catalog } from './catalog.ts';
-import { isSignOfLife } from './feed.ts';
 import { segmentsOf } from './plan.ts';
 
 /**

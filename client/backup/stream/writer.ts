@@ -2,6 +2,7 @@
  * Appends the cluster's changes to a run. It has one segment in memory: while the store is down, the cluster's history
  * is the buffer. Every method may be called again after it has failed.
  */
+import { isSignOfLife } from '../../layers/queue/rows/restored.ts';
 import assert from 'node:assert';
 import { ticksPerMs } from '../../wire/instants.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
@@ -15,7 +16,7 @@ import { settingAt, type Uptime } from '../../wire/uptime.ts';
 import type { Run } from './begin.ts';
 import { endOf } from './catalog.ts';
 import { gainsLead } from './clock-steps.ts';
-import { awaitChange, hasCode, isSignOfLife, readChanges, readUsers } from './feed.ts';
+import { awaitChange, hasCode, readChanges, readUsers } from './feed.ts';
 import { StreamFiles, type Header } from './files.ts';
 import type { Facts } from './records.ts';
 import { runsIn, type Heartbeat } from './runs.ts';

@@ -4,6 +4,7 @@ import { checkOrigin, type Backup } from '../../backup/backup.ts';
 import type { RawSnapshot, RawCluster } from '../../backup/cluster.ts';
 import { reconcile, type Comparison, type Tally } from '../../backup/restore/reconcile.ts';
 import { pauseNote } from '../../backup/restore/pause.ts';
+import { withMarkedWork } from '../../backup/restore/rows-to-restore.ts';
 import { join, keyOf, type Bounds, type Pair, type Row, type Rows } from '../../backup/rows.ts';
 import { pickMoment, unconfirmedTime } from '../../backup/stream/pick.ts';
 import { DtpError, type Database } from '../../index.ts';
@@ -232,7 +233,7 @@ async function restoreRows(
       (key) => work.has(key) || defined?.maintains(key) === true,
     );
   const pairs = (): AsyncIterable<Pair[]> => {
-    const joined = withoutErased(join(rowsOf(source), rowsOf(now)), skipped);
+    const joined = withoutErased(withMarkedWork(join(rowsOf(source), rowsOf(now))), skipped);
     return defined?.allAligned(joined) ?? joined;
   };
   const erasure = options.tenant && (await erasureOf(options.tenant, source, now));

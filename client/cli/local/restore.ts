@@ -37,11 +37,6 @@ Exit codes:
   73  the node is running or was removed, a group would lose its majority, or the recovery point is of another node or cluster
   74  the disk fails, or the recovery point is damaged; or restored, but the result could not be printed`;
 
-/** To mark them, the command would have to start the node, and the point may be meant for an older release. */
-const unmarkedWork =
-  'If later writes are lost, runs and sagas do not know their later steps, and a compensation neither undoes nor names those. ' +
-  'Let them catch up before you cancel or abort one.';
-
 const misplaced = (source: string): string =>
   `dtp restore takes no argument: it restores one node from the recovery point in --from. To restore a backup, run: dtp restore-cluster ${source}`;
 
@@ -75,7 +70,6 @@ export function registerRestore(program: Command, terminal: Terminal, finish: (c
         return ended;
       }));
       finish(code);
-      if (acceptLoss && code === 0) terminal.note(json === true ? JSON.stringify({ warning: unmarkedWork }) : unmarkedWork);
       if (!pauseWork || data === undefined || code !== 0) return;
       const paused = await withDatabase({ data, timeout: limits.deadlineMsMax }, (db) => db.queues.pauseAll());
       terminal.note(json === true ? JSON.stringify({ paused }) : `Queues, sagas and workflows paused: ${paused}`);

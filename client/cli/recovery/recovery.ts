@@ -5,6 +5,8 @@ import { configOf, defaultSettings, type ClusterConfig } from '../../../node/con
 import { ensureCipherIn } from '../../../node/encryption/keyring-file.ts';
 import { keysOf } from '../../../node/process/master-keys.ts';
 import { lockFile } from '../../../node/runtime/file-lock.ts';
+import { offlineRuntime } from '../../../node/salvage/offline-runtime.ts';
+import { RealDisk } from '../../../node/runtime/real-disk.ts';
 import * as files from '../../../node/runtime/recovery-files.ts';
 import { keepToOwner } from '../../../node/runtime/rights.ts';
 import { syncDirectory } from '../../../node/runtime/sync-directory.ts';
@@ -24,7 +26,7 @@ import { fileFault } from '../../backup/disk-folder.ts';
 import { InputError } from '../exit-codes.ts';
 import type { Show } from '../output/progress.ts';
 import { lossReport, type LossReport, type Recovered } from './report.ts';
-import { isRunning, Locks, offlineRuntime, openSurvivors } from './survivors.ts';
+import { isRunning, Locks, openSurvivors } from './survivors.ts';
 
 export interface RecoveryOptions {
   readonly config?: string;
@@ -171,7 +173,10 @@ async function stage(
       const table = path.join(stageOf(id), 'data');
       mkdirSync(table, { recursive: true });
       syncDirectory(directoryOf(id));
-      return offlineRuntime(stageOf(id), masterKeys && ensureCipherIn(table, masterKeys));
+      return offlineRuntime(
+        realEnvironment(),
+        new RealDisk(stageOf(id), undefined, masterKeys && ensureCipherIn(table, masterKeys)),
+      );
     };
     const view = await rebuild({ survivors, topology, writes, config, runtimeOf, randomUint32, onProgress: show });
     for (const member of view?.view.members ?? []) {

@@ -101,7 +101,7 @@ export function describeLoss({ cluster, missing, survivors, unusable, partitions
   if (partitions.complete < total)
     lines.push(
       '  A transaction may be kept in part, and recent changes of users and roles may be undone.',
-      '  Jobs may run again. Runs and sagas may forget steps, which a compensation then neither undoes nor names.',
+      '  Jobs may run again. Runs and sagas may forget steps, so they are marked as restored.',
       '  Let them catch up before you cancel or abort one.',
     );
   if (inDoubt.length > 0)

@@ -5,16 +5,15 @@ import type { ClusterConfig } from '../../../node/config.ts';
 import { cipherIn, hasKeyring } from '../../../node/encryption/keyring-file.ts';
 import { dialMember } from '../../../node/healing/ask-member.ts';
 import { DirectoryLocked, lockDirectory } from '../../../node/runtime/directory-lock.ts';
+import { offlineRuntime } from '../../../node/salvage/offline-runtime.ts';
 import { RealDisk } from '../../../node/runtime/real-disk.ts';
 import { copyStore, isRecoveryPoint, scratchOf } from '../../../node/runtime/recovery-files.ts';
 import { TableDamaged } from '../../../node/runtime/runtime.ts';
 import { peekAtTable } from '../../../node/runtime/lmdb/table-peek.ts';
-import type { OfflineRuntime } from '../../../node/salvage/offline-store.ts';
 import { openSurvivor, type Survivor } from '../../../node/salvage/survivor.ts';
 import { isEncrypted as hasEncryptedLabel } from '../../../node/store/encryption/encrypted-table.ts';
 import { StoreError } from '../../../node/store/store-error.ts';
 import { hasData, readViewNote } from '../../config/view-note.ts';
-import type { Cipher } from '../../formats/encryption/cipher.ts';
 import { KeyError, type MasterKeys } from '../../formats/encryption/keyring.ts';
 import { fieldsOf } from '../../wire/messages/fields.ts';
 import { realEnvironment } from '../../wire/real-environment.ts';
@@ -23,29 +22,6 @@ import { InputError } from '../exit-codes.ts';
 export interface Unusable {
   readonly path: string;
   readonly why: string;
-}
-
-const ignore = (): void => {};
-
-/** A runtime for opening a store without running a node. */
-export function offlineRuntime(directory: string, cipher?: Cipher): OfflineRuntime {
-  const fatal = (reason: string): never => {
-    throw new TableDamaged(reason);
-  };
-  const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
-  const environment = realEnvironment();
-  const listen = (): never => fatal('an offline store does not listen');
-  // A store on a failing disk retries for ever. Its timers must not keep the command from ending.
-  const { after } = environment.background ?? environment;
-  return {
-    ...environment,
-    after,
-    foreground: environment,
-    disk: new RealDisk(directory, undefined, cipher),
-    log,
-    fatal,
-    listen,
-  };
 }
 
 /** Holds each directory until the process ends. */
@@ -99,7 +75,10 @@ export async function openSurvivors(
       const isEncrypted = hasKeyring(table) && (await peekAtTable(copy, hasEncryptedLabel));
       const survivor = await openSurvivor({
         path: directory,
-        runtime: offlineRuntime(copy, isEncrypted ? cipherIn(table, masterKeys) : undefined),
+        runtime: offlineRuntime(
+          realEnvironment(),
+          new RealDisk(copy, undefined, isEncrypted ? cipherIn(table, masterKeys) : undefined),
+        ),
         config,
         noted: note !== null && note.view.epoch > 1 ? note : null,
         isInPlace: inPlace.includes(directory),

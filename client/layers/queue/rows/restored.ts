@@ -2,6 +2,7 @@
  * A restore gives all rows new versions. A message keeps its old one in its envelope, so that a relay can still order it. A schedule is
  * marked, because its next occurrences may already have run. So is a run or saga that may have taken further steps.
  */
+import { featureOf } from '../../../keys/feature-keys.ts';
 import { decodeKey } from '../../../keys/keys.ts';
 import type { Key, Value, Version } from '../../../wire/messages/transaction.ts';
 import { isFeatureKey } from '../../../wire/placement/feature-range.ts';
@@ -20,6 +21,20 @@ export function valueToRestore(key: Key, version: Version, value: Value): Value 
     // A client can store any bytes under such a key. They must not prevent the restore.
     return value;
   }
+}
+
+/** Whether the row only says that a worker of a queue is alive. No such worker runs in a restored database. */
+export function isSignOfLife({ key, value }: { readonly key: Key; readonly value: Value }): boolean {
+  if (value === null || !isFeatureKey(key)) return false;
+  let parts: readonly unknown[];
+  try {
+    parts = decodeKey(key) as readonly unknown[];
+  } catch {
+    // Nodes accept any bytes as a key.
+    return false;
+  }
+  const hasWorkers = ['queue', 'saga', 'workflow'].includes(featureOf(parts)?.feature ?? '');
+  return hasWorkers && (parts[0] as unknown[])[3] === 'control' && parts[1] === 'lease';
 }
 
 function messageToRestore(value: Uint8Array, version: Version): Uint8Array {
