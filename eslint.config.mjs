@@ -18,7 +18,7 @@ const nodeGlobals = [
 
 /** The doors to the world: all other sources of the product get time, chance, sockets, disks and processes handed in. */
 const doors = [
-  'client/participants/{http*,postgres*,mysql*,orm*,prisma,mongodb,sqlite}.ts', 'client/adapters/**', 'client/dashboard/**',
+  'client/participants/{http*,postgres*,mysql*,orm*,prisma,mongodb,sqlite,risks}.ts', 'client/adapters/**', 'client/dashboard/**',
   'client/participants/{http,postgres,mysql,orms}/**',
   'node/runtime/**', 'node/testing/**', 'node/main.ts', 'client/wire/{real-clock,real-environment,transport/websocket-connection}.ts',
   'client/config/{cluster-file,crash-note,find,growth-mark,key-source,login-variables,rescue-note,tls-options,view-note}.ts',

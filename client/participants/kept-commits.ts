@@ -27,8 +27,8 @@ export function keptNameOf(branch: string): string {
 const prefixAt = (ms: number): string => keptPrefix + ms.toString(36).padStart(9, '0');
 const clockErrorMsMax = 3_600_000;
 
-/** The first row that can have been written since this time. */
-export const keptSince = (ms: number, forMs: number): string => prefixAt(Math.max(0, ms + forMs - clockErrorMsMax));
+/** The first row that can be kept until this time. */
+export const keptUntil = (ms: number): string => prefixAt(Math.max(0, ms - clockErrorMsMax));
 
 export function keptCommits(branches: readonly string[], nowMs: number, forMs: number): KeptCommits {
   const rows: string[] = [];

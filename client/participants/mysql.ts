@@ -6,10 +6,11 @@ import { PoolWatch } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { isMarkedForRollback, joinedMysql, notInThisState, type JoinedMysql } from './mysql/client.ts';
-import { requireFlushes, Semisync } from './mysql/durability.ts';
+import { checkFlushes, Semisync } from './mysql/durability.ts';
 import { EngineCheck } from './mysql/engines.ts';
 import { ReservePool } from './mysql/pool.ts';
 import { inertText } from './mysql/reads.ts';
+import { Risks } from './risks.ts';
 import {
   identityPrefix,
   literal,
@@ -63,6 +64,7 @@ const lockWithoutWaiting = /\b(?:for\s+update|for\s+share|in\s+share\s+mode)\W+(
 
 class MysqlDriver implements SqlDriver<JoinedMysql> {
   readonly settings: SqlSettings;
+  readonly risks: Risks;
   readonly semisync: Semisync;
   readonly engines: EngineCheck;
   /** With its database once it is known, so that a later USE does not matter. */
@@ -76,7 +78,8 @@ class MysqlDriver implements SqlDriver<JoinedMysql> {
     this.#reserve = new ReservePool(pool);
     this.#watch = PoolWatch.of(pool.pool ?? pool, 'getConnection', `participant "${settings.name}"`);
     this.settings = settings;
-    this.semisync = new Semisync(settings.name, settings.strict);
+    this.risks = new Risks(settings.name, settings.strict);
+    this.semisync = new Semisync(settings.name, this.risks);
     this.engines = new EngineCheck(settings);
     this.table = settings.table;
   }
@@ -144,6 +147,8 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     await this.#useMarkerSettings();
     await this.#driver.semisync.readSettings((sql) => this.#rows(sql));
     this.#driver.engines.expire();
+    // A refusal here would stop recovery, so a strict participant checks before each branch.
+    if (!this.#driver.settings.strict) await checkFlushes(this.#driver.risks, (sql) => this.#rows(sql)).catch(() => {});
     // A branch must not be prepared by a user who could never recover it.
     await this.prepared();
     return this.#onMarkers(async () => {
@@ -167,7 +172,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     const seconds = Math.max(1, Math.round(lockTimeoutMs / 1_000));
     const idleSeconds = `CAST(LEAST(@@wait_timeout, ${Math.ceil(limitMs / 1_000)}) AS UNSIGNED)`;
     this.#driver.semisync.beforeBranch();
-    if (this.#driver.settings.strict) await requireFlushes(this.#name, (sql) => this.#rows(sql));
+    if (this.#driver.settings.strict) await checkFlushes(this.#driver.risks, (sql) => this.#rows(sql));
     await this.#driver.engines.beforeBranch((sql) => this.#rows(sql), Math.ceil(lockTimeoutMs / 8));
     await this.#restoreSession();
     // The named lock lets another connection find this one, also through a proxy.

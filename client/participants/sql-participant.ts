@@ -18,7 +18,7 @@ import { trackAllFunctions } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { messageOf } from '../wire/message-of.ts';
-import { keptCommits, keptSince, type KeepCommits } from './kept-commits.ts';
+import { keptCommits, keptUntil, type KeepCommits } from './kept-commits.ts';
 import { SqlBranch } from './sql-branch.ts';
 import { defaultTable, markerBatch, type SqlConnection, type SqlDriver } from './sql-driver.ts';
 
@@ -105,7 +105,6 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
   readonly #driver: SqlDriver<Handle>;
   readonly #lockTimeoutMs: number;
   readonly #keepMs: number;
-  readonly #keep: KeepCommits | undefined;
   #identity: string | undefined;
   /** By the identity of each marker table. */
   #instances = new Map<unknown, string | undefined>();
@@ -117,9 +116,7 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
     this.isStrict = others.strict;
     if (this.isStrict) trackAllFunctions();
     this.#driver = driver;
-    const { keepDecisionsMs = keepDecisionsMsDefault } = others;
-    this.#keepMs = keepDecisionsMs;
-    this.#keep = this.decides ? (branches, nowMs) => keptCommits(branches, nowMs, keepDecisionsMs) : undefined;
+    this.#keepMs = others.keepDecisionsMs ?? keepDecisionsMsDefault;
     this.#lockTimeoutMs = lockTimeoutMs;
   }
 
@@ -182,8 +179,8 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
     return this.#isCopy(origin, this.#instances.get(origin.identity));
   }
 
-  async remembersCommit(branch: string, sinceMs?: number): Promise<boolean> {
-    const from = sinceMs === undefined ? undefined : keptSince(sinceMs, this.#keepMs);
+  async remembersCommit(branch: string, keptUntilMs?: number): Promise<boolean> {
+    const from = keptUntilMs === undefined ? undefined : keptUntil(keptUntilMs);
     await this.identity();
     return this.#use((connection) => connection.remembersCommit?.(branch, from) ?? connection.hasMarker(branch));
   }
@@ -209,11 +206,12 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
     return this.#driver.otherIdentities ?? [];
   }
 
-  async forget(branches: readonly string[]): Promise<void> {
+  async forget(branches: readonly string[], keepMs = this.#keepMs): Promise<void> {
     if (branches.length === 0) return;
+    const keep: KeepCommits = (found, nowMs) => keptCommits(found, nowMs, keepMs);
     await this.#use(async (connection) => {
       this.#identity ??= await this.#setUp(connection);
-      await connection.deleteMarkers(branches, this.#keep);
+      await connection.deleteMarkers(branches, this.decides ? keep : undefined);
     });
   }
 

@@ -123,6 +123,12 @@ describe('PostgreSQL, for a user without special rights', () => {
     tool('psql', ...dumped.flags, '-f', 'dump.sql');
   });
 
+  it('warns once of a server without fsync', async () => {
+    const [db, billing, warnings] = [await opened(), postgres(primary.pool(), deciding), watchWarnings()];
+    for (let i = 0; i < 2; i++) await db.transaction((tx) => tx.join(billing));
+    expect(warnings().match(/fsync is off/g)).toHaveLength(1);
+  });
+
   it('a strict participant refuses a server without fsync', async () => {
     const [db, billing] = [await opened(), postgres(primary.pool(), { ...deciding, strict: true })];
     await expect(db.transaction((tx) => tx.join(billing))).rejects.toThrow('fsync is off');
@@ -298,7 +304,7 @@ describe('SQLite', () => {
   it('forgets it after keepDecisionsMs', async () => {
     const [db, shop] = [await opened(), sqlite(newSqlite(), { name: 'shop', keepDecisionsMs: 1 })];
     const branch = await leaveUndecided(db, shop, 'paid', 'commit');
-    await db.participants.recover(shop);
+    await shop.forget([branch]);
     expect(await shop.remembersCommit(branch)).toBe(true);
     await eventually('it is forgotten', () =>
       shop.forget(['other']).then(async () => !(await shop.remembersCommit(branch))),
@@ -369,11 +375,13 @@ describe('a copy of the data directory', () => {
   });
 
   it.each([true, false])('never discards keys silently after their commit has expired (strict: %s)', async (strict) => {
-    const [data, books] = [newPath(), sqlite(newSqlite(), { name: 'books', keepDecisionsMs: 1, strict })];
+    const [data, database] = [newPath(), newSqlite()];
+    const brief = sqlite(database, { name: 'books', keepDecisionsMs: 1 });
+    const books = sqlite(database, { name: 'books', strict });
     const [first, warnings] = [await opened(data), watchWarnings()];
-    const branch = await leaveUndecided(first, books, 'paid', 'commit');
+    const branch = await leaveUndecided(first, brief, 'paid', 'commit');
     await first.close();
-    await (await opened(copyOf(data))).participants.recover(books);
+    await brief.forget([branch]);
     await eventually('it is forgotten', () =>
       books.forget(['other']).then(async () => !(await books.remembersCommit(branch))),
     );
@@ -386,6 +394,17 @@ describe('a copy of the data directory', () => {
     expect(await db.get('paid')).toBe(true);
     expect(statesOf(await db.participants.recover(books))).toEqual(['damaged']);
     await db.participants.forget(books, branch);
+  });
+
+  it('does not hide a commit from the original by a shorter keepDecisionsMs', async () => {
+    const [data, database] = [newPath(), newSqlite()];
+    const [first, books] = [await opened(data), sqlite(database, { name: 'books' })];
+    await leaveUndecided(first, books, 'paid', 'commit');
+    await first.close();
+    await (await opened(copyOf(data))).participants.recover(sqlite(database, { name: 'books', keepDecisionsMs: 1 }));
+    const db = await opened(data);
+    await db.participants.recover(books);
+    expect(await db.get('paid')).toBe(true);
   });
 
   it('does not make the original discard keys by recovering their deciding branch first', async () => {

@@ -11,6 +11,7 @@ export async function leaveUndecided(db, participant, id, ending, write = () => 
   let name;
   const doomed = {
     ...{ name: participant.name, decides: true, commit: lost, rollback: lost, pending: lost },
+    keepDecisionsMs: participant.keepDecisionsMs,
     identity: () => participant.identity(),
     outcome: () => (stopping.abort(), lost()),
     async begin(given, context) {

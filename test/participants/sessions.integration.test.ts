@@ -6,7 +6,7 @@ import { createRequire } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
 import { drizzle } from 'drizzle-orm/node-postgres';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { mariadbPool, postgresPool, SqlServers } from '../../bench/participants/sql-servers.ts';
 import { open } from '../../client/index.ts';
 import { postgresStore, tccService, TryRefused } from '../../client/participants/http.ts';
@@ -278,6 +278,15 @@ describe('MariaDB', () => {
       connection.query = (sql, ...rest) => query(/\.ENGINES/.test(sql.sql ?? sql) ? 'unsupported' : sql, ...rest);
     });
     expect(await run(maria.make(pool), () => 'done')).toBe('done');
+  });
+
+  it('warns of a server that does not flush', async () => {
+    await maria.rows('SET GLOBAL innodb_flush_log_at_trx_commit = 0');
+    onTestFinished(() => maria.rows('SET GLOBAL innodb_flush_log_at_trx_commit = 1'));
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+    onTestFinished(() => warn.mockRestore());
+    expect(await run(maria.make(maria.pool()), () => 'done')).toBe('done');
+    expect(warn.mock.calls.join().match(/innodb_flush_log_at_trx_commit is 0/g)).toHaveLength(1);
   });
 
   it('with strict, begins no branch on a server that does not flush, but still recovers', async () => {

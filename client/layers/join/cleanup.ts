@@ -1,7 +1,7 @@
 /** Deletes the records of finished branches in batches. Whatever a failure or a crash leaves behind, recovery finds again. */
 import type { Router } from '../../connection/routing.ts';
 import type { Timer } from '../../wire/environment.ts';
-import { keepDecisionsMsDefault, type Decision, type Participant } from './participant.ts';
+import { keepDecisionsMsDefault, recoveryOptionMsMax, type Decision, type Participant } from './participant.ts';
 import type { BranchRecord, Records } from './records.ts';
 import { within } from './within.ts';
 
@@ -92,7 +92,12 @@ export class Cleanup {
         forMs: participant.keepDecisionsMs ?? keepDecisionsMsDefault,
       });
       if (participant.forget === undefined || remembered.length === 0) continue;
-      await within(this.#router, participant.name, participant.forget(remembered));
+      // A copy of the cluster's data, with another clock or `keepDecisionsMs`, may have to recover these deciding branches too.
+      const forgetting =
+        participant.decides === true
+          ? participant.forget(remembered, recoveryOptionMsMax)
+          : participant.forget(remembered);
+      await within(this.#router, participant.name, forgetting);
       await this.#records.retire([], remembered);
     }
   }

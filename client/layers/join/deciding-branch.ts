@@ -21,7 +21,7 @@ import type { Handle } from '../handle.ts';
 import { contextOf, hooksAfter } from './branch-context.ts';
 import { newBranchName, parseBranchName } from './branch-name.ts';
 import { noteConnectionError, noteSilence } from './lost-connection.ts';
-import { missingAwait, outcomeOf, participantError, usedTooLate } from './participant.ts';
+import { keepDecisionsMsDefault, missingAwait, outcomeOf, participantError, usedTooLate } from './participant.ts';
 import type { Branch, CommitHooks, Decision, Participant } from './participant.ts';
 import { decisionOf, type BranchRecord } from './records.ts';
 import { confirmIdentity, register, type Registration } from './registry.ts';
@@ -99,10 +99,18 @@ export class DecidingBranch {
       if (branch.finish === undefined)
         throw participantError('invalid-argument', participant.name, 'its branch cannot commit.', 'Add finish.');
       const { session, instance } = branch;
+      const keepMs = participant.keepDecisionsMs ?? keepDecisionsMsDefault;
       this.#begun = {
         name,
         branch,
-        record: { state: 'open', decides: true, identity, ...(session && { session }), ...(instance && { instance }) },
+        record: {
+          state: 'open',
+          decides: true,
+          identity,
+          keepMs,
+          ...(session && { session }),
+          ...(instance && { instance }),
+        },
       };
       attempt.isTransient = (error) => branch.isTransient?.(error) === true;
       return branch.handle;

@@ -63,11 +63,11 @@ export interface Participant<Handle = unknown> extends RecoveryOptions {
   isCopy?(origin: BranchOrigin): boolean;
   /**
    * Whether a deciding branch is known to have committed, also for `keepDecisionsMs` after `forget`. False proves nothing.
-   * With `sinceMs`, a time of day, the search may skip earlier commits.
+   * With `keptUntilMs`, a time of day, the search may skip the commits that expire earlier.
    */
-  remembersCommit?(branch: string, sinceMs?: number): Promise<boolean>;
-  /** Deletes whatever the system keeps to report the ending of these committed branches. */
-  forget?(branches: readonly string[]): Promise<void>;
+  remembersCommit?(branch: string, keptUntilMs?: number): Promise<boolean>;
+  /** Deletes whatever the system keeps to report the ending of these committed branches. `keepMs` replaces `keepDecisionsMs`. */
+  forget?(branches: readonly string[], keepMs?: number): Promise<void>;
 }
 
 /** What the record of a deciding branch says about it. */

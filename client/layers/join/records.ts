@@ -49,6 +49,8 @@ export interface BranchRecord {
   readonly decides?: true;
   readonly session?: string;
   readonly instance?: string;
+  /** The `keepDecisionsMs` of the program that began the deciding branch. Absent before 0.6.0. */
+  readonly keepMs?: number;
   /** It was deciding when the backup was taken from which this cluster was restored. */
   readonly restored?: true;
   /** The transaction's other branches, which wait for this one. */

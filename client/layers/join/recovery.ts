@@ -190,14 +190,18 @@ export class Recovery {
       participant.name,
       outcomeOf(participant, branch, { ...record, identity }),
     );
+    const startedAtMs = parseBranchName(branch)?.startedAtMs ?? 0;
+    const keepMs = Math.min(participant.keepDecisionsMs ?? keepDecisionsMsDefault, record.keepMs ?? Infinity);
     // A copy of the cluster's data may have recovered the branch first, and deleted its marker.
     if (decision === 'rollback' && participant.remembersCommit !== undefined) {
-      const asking = participant.remembersCommit(branch, parseBranchName(branch)?.startedAtMs);
+      const asking = participant.remembersCommit(branch, startedAtMs + keepMs);
       if (await within(this.#router, participant.name, asking)) decision = 'commit';
     }
     if ((await this.#records.timeline()) !== parseBranchName(branch)?.timeline) return;
     if (state === 'open') {
-      const isPresumed = decision === 'rollback' && this.#mayBeForgotten(participant, record);
+      // Either clock may be behind.
+      const ageMs = Math.max(this.#router.environment.clock.wallMs() - startedAtMs, record.unchangedMs);
+      const isPresumed = decision === 'rollback' && ageMs >= keepMs;
       if (isPresumed && participant.isStrict === true) {
         const advice = 'Look for its rows in the database, then run dtp participants --commit or --rollback.';
         throw participantError(
@@ -214,12 +218,6 @@ export class Recovery {
       return void ((await this.#records.markDamaged(branch, state)) && pass.damaged.push(branch));
     pass.finished.push({ participant: participant.name, branch, decision });
     await this.#retire(branch, decision);
-  }
-
-  /** Whether a commit that a copy of the cluster's data has recovered can have expired. Either clock may be behind. */
-  #mayBeForgotten({ keepDecisionsMs = keepDecisionsMsDefault }: Participant, record: StoredRecord): boolean {
-    const ageMs = this.#router.environment.clock.wallMs() - (parseBranchName(record.branch)?.startedAtMs ?? 0);
-    return Math.max(ageMs, record.unchangedMs) >= keepDecisionsMs;
   }
 
   /** The cleanup keeps a commit, because the transaction's call may still be running and resolves only on that evidence. */

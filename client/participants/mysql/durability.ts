@@ -1,5 +1,6 @@
 /** Commits that count only if the server has flushed them, and a semisynchronous replica has confirmed them. */
 import { participantError } from '../../layers/join/participant.ts';
+import type { Risks } from '../risks.ts';
 
 export type Rows = (sql: string) => Promise<(string | undefined)[][]>;
 
@@ -10,26 +11,23 @@ async function show(rows: Rows, what: 'VARIABLES' | 'STATUS'): Promise<Map<strin
 }
 
 /** In MariaDB, `innodb_flush_log_at_trx_commit = 3` flushes too. */
-export async function requireFlushes(participant: string, rows: Rows): Promise<void> {
+export async function checkFlushes(risks: Risks, rows: Rows): Promise<void> {
   const [[redo, binlog] = []] = await rows('SELECT @@innodb_flush_log_at_trx_commit, IF(@@log_bin, @@sync_binlog, 1)');
-  const refuse = (setting: string): never => {
-    const problem = `${setting}, so a crash could lose a branch.`;
-    throw participantError('not-supported', participant, problem, 'Set it to 1, or omit the option strict.');
-  };
-  if (redo !== '1' && redo !== '3') refuse(`innodb_flush_log_at_trx_commit is ${redo}`);
-  if (binlog !== '1') refuse(`sync_binlog is ${binlog}`);
+  const report = (setting: string): void =>
+    risks.report('not-supported', `${setting}, so a crash could lose a branch.`, 'Set it to 1.');
+  if (redo !== '1' && redo !== '3') report(`innodb_flush_log_at_trx_commit is ${redo}`);
+  if (binlog !== '1') report(`sync_binlog is ${binlog}`);
 }
 
 export class Semisync {
   isEnabled = false;
   readonly #participant: string;
-  readonly #isStrict: boolean;
-  readonly #warned = new Set<string>();
+  readonly #risks: Risks;
   #waitsWithoutReplica = true;
   #waitsAfterCommit = false;
 
-  constructor(participant: string, isStrict: boolean) {
-    this.#isStrict = isStrict;
+  constructor(participant: string, risks: Risks) {
+    this.#risks = risks;
     this.#participant = participant;
   }
 
@@ -68,10 +66,6 @@ export class Semisync {
   }
 
   #report(code: 'not-supported' | 'unavailable', problem: string, advice: string): void {
-    if (this.#warned.has(problem)) return;
-    const error = participantError(code, this.#participant, `${problem}, so a failover could lose a branch.`, advice);
-    if (this.#isStrict) throw error;
-    this.#warned.add(problem);
-    process.emitWarning(error.message, 'DtpWarning');
+    this.#risks.report(code, `${problem}, so a failover could lose a branch.`, advice);
   }
 }

@@ -1,0 +1,21 @@
+/** Settings of a server under which it can lose a branch. A strict participant refuses them, and any other warns once. */
+import { participantError } from '../layers/join/participant.ts';
+
+export class Risks {
+  readonly #participant: string;
+  readonly #isStrict: boolean;
+  readonly #warned = new Set<string>();
+
+  constructor(participant: string, isStrict: boolean) {
+    this.#participant = participant;
+    this.#isStrict = isStrict;
+  }
+
+  report(code: 'not-supported' | 'unavailable', problem: string, advice: string): void {
+    if (this.#warned.has(problem)) return;
+    const error = participantError(code, this.#participant, problem, advice);
+    if (this.#isStrict) throw error;
+    this.#warned.add(problem);
+    process.emitWarning(error.message, 'DtpWarning');
+  }
+}
