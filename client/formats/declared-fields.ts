@@ -7,6 +7,8 @@ export type Shape = readonly Variant[];
 
 export interface Variant {
   readonly fields?: Readonly<Record<string, Shape>>;
+  /** The fields that can have only one value, which tell the variants of a union apart. */
+  readonly literals?: Readonly<Record<string, unknown>>;
   /** Of the elements of a collection, or of all other fields. */
   readonly each?: Shape;
   /** Other fields pass through. */
@@ -78,7 +80,7 @@ function inside({ fields, each }: Variant, step: unknown): Shape | undefined {
   return typeof step === 'string' && fields !== undefined && Object.hasOwn(fields, step) ? fields[step] : each;
 }
 
-function shapeAt(shape: Shape, step: unknown): Shape {
+export function shapeAt(shape: Shape, step: unknown): Shape {
   const inner = shape.flatMap((variant) => (variant.unknown === undefined ? (inside(variant, step) ?? []) : variant));
   // The variants of a recursive union would multiply at each level.
   return shape.length > 1 ? [...new Set(inner)] : inner;
@@ -89,14 +91,6 @@ const shapeAround = (shape: Shape, path: readonly unknown[]): Shape => path.slic
 /** Whether a variant declares the field by its name. */
 export function namesField(shape: Shape, path: readonly unknown[]): boolean {
   return shapeAround(shape, path).some(({ fields }) => has(fields, path.at(-1) as string));
-}
-
-/** Whether `other` may declare the field in a variant in which `own` does not. */
-export function mayAddField(other: Shape, own: Shape, path: readonly unknown[]): boolean {
-  const [variants, name] = [shapeAround(own, path), path.at(-1) as string];
-  return shapeAround(other, path).some(
-    ({ fields, unknown }, i) => unknown !== undefined || (has(fields, name) && !has(variants[i]?.fields, name)),
-  );
 }
 
 /** An object without named fields is a record, whose keys are data. */

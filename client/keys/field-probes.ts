@@ -1,8 +1,34 @@
-/** Asks a schema whether it declares a field of one row, by validating changed copies of the row. */
+/** Asks a schema whether it declares a field of one row, by its shape or by validating changed copies of the row. */
+import { shapeAt, type Shape } from '../formats/declared-fields.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
 import { setField, valueAt, type FieldPath } from './field-paths.ts';
 import { isPlainObject } from './indexes.ts';
 import type { Validator } from './schema.ts';
+
+/** The variants for the object around a field of `row`. Their literals rule some out, but never all: a function may have changed one. */
+function variantsAround(shape: Shape, row: unknown, path: readonly unknown[]): Shape {
+  const fitting = shape.filter(({ literals }) =>
+    Object.entries(literals ?? {}).every(([name, value]) => (valueAt(row, [name]) ?? value) === value),
+  );
+  const variants = fitting.length > 0 ? fitting : shape;
+  if (path.length === 1) return variants;
+  return variantsAround(shapeAt(variants, path[0]), valueAt(row, path.slice(0, 1)), path.slice(1));
+}
+
+/** Whether every variant that `row` can be of declares the field by its name. */
+export function declaresField(shape: Shape, row: unknown, path: readonly unknown[]): boolean {
+  const variants = variantsAround(shape, row, path);
+  return variants.length > 0 && variants.every(({ fields = {} }) => Object.hasOwn(fields, path.at(-1) as string));
+}
+
+/** Whether `other` may declare this field of `row`, in an object for which it has other fields than `own`. */
+export function mayAddField(other: Shape, own: Shape, row: unknown, path: readonly unknown[]): boolean {
+  const namesIn = (shape: Shape): string => JSON.stringify(shape.map(({ fields = {} }) => Object.keys(fields)));
+  const theirs = variantsAround(other, row, path);
+  if (theirs.some(({ unknown }) => unknown !== undefined)) return true;
+  const isNamed = theirs.some(({ fields = {} }) => Object.hasOwn(fields, path.at(-1) as string));
+  return isNamed && namesIn(theirs) !== namesIn(variantsAround(own, row, path));
+}
 
 /** No schema that declares a field accepts this value for it, unless it accepts anything. */
 const marker = Symbol('any value');
@@ -17,6 +43,9 @@ function readWith(validator: Validator, row: unknown, path: FieldPath, value: un
   return valueAt(validator.stripAndRead(probe)?.value, path);
 }
 
+const takesCopy = (validator: Validator, row: unknown, from: FieldPath, to: FieldPath): boolean =>
+  readWith(validator, row, to, decodeValue(encodeValue(valueAt(row, from)))) !== undefined;
+
 /** Whether the schema leaves any value of the field as it is. */
 export const passesAnyValue = (validator: Validator, row: unknown, path: FieldPath): boolean =>
   readWith(validator, row, path, marker) === marker;
@@ -24,7 +53,17 @@ export const passesAnyValue = (validator: Validator, row: unknown, path: FieldPa
 /** Whether the schema treats the field differently from one with a made-up name. False if the row does not fit. */
 export function provesDeclared(validator: Validator, row: unknown, path: FieldPath): boolean {
   if (passesAnyValue(validator, row, madeUpBeside(path))) return !passesAnyValue(validator, row, path);
-  const takesValueAt = (place: FieldPath): boolean =>
-    readWith(validator, row, place, decodeValue(encodeValue(valueAt(row, path)))) !== undefined;
-  return !takesValueAt(madeUpBeside(path)) && takesValueAt(path);
+  return !takesCopy(validator, row, path, madeUpBeside(path)) && takesCopy(validator, row, path, path);
+}
+
+/** Whether the object around the field takes its value under any name, although it is no record: some of its names matter. */
+export function isCaught(validator: Validator, row: unknown, path: FieldPath): boolean {
+  if (!takesCopy(validator, row, path, madeUpBeside(path))) return false;
+  const renamed = decodeValue(encodeValue(row));
+  const object = valueAt(renamed, path.slice(0, -1)) as object;
+  for (const [i, [name, value]] of Object.entries(object).entries()) {
+    Reflect.deleteProperty(object, name);
+    setField(object, `made-up ${i}`, value);
+  }
+  return validator.stripAndRead(renamed) === undefined;
 }

@@ -81,11 +81,24 @@ function variantOf(
   const each = shapeOfAll(inner);
   if (!isOfArktype && !typeOf(parts).includes('object')) return each.length === 0 ? [] : [{ each }];
   const fields = Object.fromEntries(fieldsOf(parts).map(([name, field]) => [name, shapeOfAll([field])]));
+  const named = { fields, ...literalsOf(parts) };
   const others = elements.map((part) => typeOf(partsOf(part))).find((type) => type !== 'never');
   const takesAnything = others === 'unknown' || others === 'any';
-  if (others !== undefined && !takesAnything) return [{ fields, each }];
+  if (others !== undefined && !takesAnything) return [{ ...named, each }];
   const isLoose = isOfArktype
     ? parts['undeclared'] !== 'delete' && parts['undeclared'] !== 'reject'
     : takesAnything || parts['unknownKeys'] === 'passthrough' || parts['type'] === 'loose_object';
-  return [isLoose ? { fields, isLoose } : { fields }];
+  return [isLoose ? { ...named, isLoose } : named];
+}
+
+function literalsOf(object: Parts): Pick<Variant, 'literals'> {
+  const literals = fieldsOf(object).flatMap(([name, field]) => {
+    const parts = partsOf(Object(field) as Parts);
+    const ofArktype = (parts['wrapped'] as Parts | undefined)?.['unit'];
+    const given = typeOf(parts) === 'literal' ? (parts['values'] ?? parts['value'] ?? parts['literal']) : ofArktype;
+    const [value, ...more] = [given].flat();
+    const fitsJson = typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
+    return fitsJson && more.length === 0 ? [[name, value] as const] : [];
+  });
+  return literals.length === 0 ? {} : { literals: Object.fromEntries(literals) };
 }

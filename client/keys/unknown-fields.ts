@@ -32,6 +32,10 @@ export function withUnknownFields(
   }
 }
 
+export const keptFieldWarning = (key: Key, path: FieldPath): string =>
+  `A write of ${inspect(key)} keeps the field ${pathText(path)} of a newer row, because no schema says whether this ` +
+  'program knows that field. To clear a field, set it to undefined.';
+
 export const undeclaredAdvice =
   'If another program has added a field, raise the version there. If it was renamed, convert it with a function in a new version. ' +
   'To erase it, name it in the dropFields of a new version in migrations.';
@@ -130,10 +134,7 @@ class ReplacedRow {
     const names = (): string[] => Object.keys(valueAt(visible, parent) as object);
     if (cached(this.#hasDeclaredField, parent, () => names().some((name) => this.#declares([...parent, name])))) return;
     if (parent.length > 0) throw this.#cannotPutBack(path, 'no schema says whether this write means to delete it');
-    warn(
-      `A write of ${inspect(this.#key)} keeps the field ${pathText(path)} of a newer row, because no schema says whether this ` +
-        'program knows that field. To clear a field, set it to undefined.',
-    );
+    warn(keptFieldWarning(this.#key, path));
   }
 
   /** For a field that the program sees. An object that does not pass a made-up field through shows only declared ones. */

@@ -1,15 +1,27 @@
 /** Keeps the stored fields that a versioned definition does not declare. */
 import type { Router } from '../../connection/routing.ts';
-import { mayAddField, parseShape, undeclaredFields, type UndeclaredField } from '../../formats/declared-fields.ts';
+import { parseShape, undeclaredFields, type UndeclaredField } from '../../formats/declared-fields.ts';
 import { inspect } from '../../inspect.ts';
-import { acceptedAs, fieldNameOf, type FieldPath } from '../../keys/field-paths.ts';
-import { madeUpBeside, passesAnyValue, provesDeclared } from '../../keys/field-probes.ts';
+import { acceptedAs, fieldNameOf, valueAt, type FieldPath } from '../../keys/field-paths.ts';
+import {
+  declaresField,
+  isCaught,
+  madeUpBeside,
+  mayAddField,
+  passesAnyValue,
+  provesDeclared,
+} from '../../keys/field-probes.ts';
 import { omissionOf } from '../../keys/omitted-fields.ts';
 import type { Key } from '../../keys/keys.ts';
 import type { Validator } from '../../keys/schema.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { convertedOf } from '../../keys/stored.ts';
-import { undeclaredAdvice, withUndeclaredFields, withUnknownFields } from '../../keys/unknown-fields.ts';
+import {
+  keptFieldWarning,
+  undeclaredAdvice,
+  withUndeclaredFields,
+  withUnknownFields,
+} from '../../keys/unknown-fields.ts';
 import { readRecord } from '../../schemas/records.ts';
 import { withoutExpiry } from '../../wire/values/expiry.ts';
 import { decodeValue } from '../../wire/values/values.ts';
@@ -30,21 +42,42 @@ async function addedByOthers(
 ): Promise<UndeclaredField[]> {
   const validator = space.validator as Validator;
   const isOwn = ({ kind, path }: UndeclaredField): boolean => kind !== 'loose' && provesDeclared(validator, row, path);
-  if (omitted.length <= earlyProbesMax && omitted.every(isOwn)) return [];
+  const open = omitted.filter(({ path }) => !declaresField(validator.declared.shape, row, path));
+  if (open.length <= earlyProbesMax && open.every(isOwn)) return [];
   const { shape, text } = validator.declared;
   const { fields, otherFields = [] } = await readRecord(router, space.name);
   const others = [fields, ...otherFields].filter((each) => each !== text).map((each) => parseShape(each) ?? []);
-  return omitted.filter((field) => others.some((other) => mayAddField(other, shape, field.path)) && !isOwn(field));
+  return open.filter((field) => others.some((other) => mayAddField(other, shape, row, field.path)) && !isOwn(field));
+}
+
+/** Those of the omitted fields that an unreadable schema seems to take without declaring them, in objects that the write keeps. */
+function passedByUnreadable(
+  space: SpaceDefinition,
+  row: unknown,
+  value: Uint8Array,
+  omitted: readonly UndeclaredField[],
+): FieldPath[] {
+  const paths = omitted.filter(({ kind }) => kind === 'unknown').map(({ path }) => path);
+  if (paths.length === 0) return [];
+  const [validator, written] = [space.validator as Validator, decodeValue(withoutExpiry(value))];
+  // Each probe validates the whole row, so one element of an array answers for all, and one entry of a record for those of its type.
+  const answers = new Map<string, boolean>();
+  const ask = (question: string, probe: typeof isCaught, path: FieldPath): boolean => {
+    if (!answers.has(question)) answers.set(question, probe(validator, row, path));
+    return answers.get(question) as boolean;
+  };
+  return paths.filter((path) => {
+    const place = path.slice(0, -1);
+    if (valueAt(written, place) === undefined) return false;
+    return ask(`loose ${fieldNameOf(place)}`, passesAnyValue, madeUpBeside(path))
+      ? ask(`passed ${fieldNameOf(path)}`, passesAnyValue, path)
+      : ask(`${typeof valueAt(row, path)} ${fieldNameOf(place)}`, isCaught, path);
+  });
 }
 
 /** The record cannot tell two unreadable schemas apart. Keeping these fields would undo the deletions of a program that runs alone. */
-function warnIfUnreadable(router: Router, key: Key, row: unknown, erased: readonly UndeclaredField[]): void {
+function warnIfUnreadable(router: Router, key: Key, [lost]: readonly FieldPath[]): void {
   const space = spaceOf(key) as SpaceDefinition;
-  const passes = (path: FieldPath): boolean => passesAnyValue(space.validator as Validator, row, path);
-  const paths = new Map(erased.filter(({ kind }) => kind === 'unknown').map(({ path }) => [fieldNameOf(path), path]));
-  const places = new Map([...paths.values()].map(madeUpBeside).map((path) => [fieldNameOf(path), path]));
-  const loose = new Set([...places.values()].filter(passes).map(fieldNameOf));
-  const lost = [...paths.values()].find((path) => loose.has(fieldNameOf(madeUpBeside(path))) && passes(path));
   if (lost === undefined) return;
   writerOf(router, space).warnOnce(
     'unreadable schema',
@@ -67,7 +100,14 @@ export async function withNewerFields(
   const caught = omitted.filter(({ isChecked }) => isChecked);
   const added = (await addedByOthers(router, space, row, caught)).map(({ path }) => path);
   const warn = (text: string): void => writerOf(router, space).warnOnce('kept field', text);
-  return withUnknownFields(key, stored, value, warn, added);
+  const passed = passedByUnreadable(space, row, value, omitted);
+  const merged = withUnknownFields(key, stored, value, warn, [...added, ...passed]);
+  // A declared field of the catch-all's type looks the same.
+  const unsure = passed
+    .slice(0, earlyProbesMax)
+    .find((path) => !passesAnyValue(space.validator as Validator, row, path));
+  if (unsure !== undefined) warn(keptFieldWarning(key, unsure));
+  return merged;
 }
 
 /** For any other row. @throws (rejects with) DtpError `space-outdated` if a field cannot be kept. */
@@ -88,7 +128,7 @@ export async function withKeptFields(
   const kept = new Set([...fields, ...passed]);
   const merged = kept.size === 0 ? value : withUndeclaredFields(key, stored, value, { ...omission, fields, passed });
   const erased = candidates.filter((field) => !kept.has(field));
-  warnIfUnreadable(router, key, omission.stored, erased);
+  warnIfUnreadable(router, key, passedByUnreadable(space, omission.stored, value, erased));
   if (kept.size === 0) return value;
   const names = [...new Set([...kept].map(({ path }) => fieldNameOf(path)))].slice(0, 10).join(', ');
   writerOf(router, space).warnOnce(

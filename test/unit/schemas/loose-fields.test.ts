@@ -1,5 +1,5 @@
 /** A loose schema shows a program the fields of other programs beside its own data. A write may erase only the latter. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { z as z3 } from 'zod/v3';
 import { space } from '../../../client/index.ts';
@@ -97,4 +97,55 @@ it('an unreadable schema deletes declared fields and the keys of a record withou
     await db.set(key, { kind: 'y', a: 'a', tags: { red: 1 } });
     await db.set(key, { kind: 'y', tags: {} });
     expect([await db.get(key), warnings]).toEqual([{ kind: 'y', tags: {} }, []]);
+  }));
+
+const tagged = (variants, object = z.looseObject) =>
+  z.union(Object.entries(variants).map(([kind, fields]) => object({ kind: z.literal(kind), ...fields })));
+const untagged = (variants) =>
+  z.union(Object.entries(variants).map(([kind, fields]) => z.looseObject({ kind: z.enum([kind]), ...fields })));
+
+it.each([
+  ['loose variants', tagged, {}],
+  ['stripping variants', (variants) => tagged(variants, z.object), {}],
+  ['variants without literals', untagged, { c: text }],
+])('keeps a field that moves between %s while they swap places', (_, unionOf, x) =>
+  run(async ({ db }) => {
+    const [older, newer] = [keyOf(unionOf({ x: { ...x, b: text }, y: {} })), keyOf(unionOf({ y: { b: text }, x }))];
+    await db.set(older, { kind: 'y' });
+    await db.set(newer, { kind: 'y', b: 'b' });
+    await db.set(older, { kind: 'y' });
+    expect(await db.get(newer)).toEqual({ kind: 'y', b: 'b' });
+  }),
+);
+
+it('deletes a declared field of any type after a variant was inserted', () =>
+  run(async ({ db }) => {
+    const [warnings, variants] = [warningsOf(db), { x: { data: z.unknown().optional() }, y: {} }];
+    await db.set(keyOf(tagged(variants)), { kind: 'x', data: 1 });
+    await db.set(keyOf(tagged({ w: {}, ...variants }), 2), { kind: 'x' });
+    expect([await db.get(['ticket', 1]), warnings]).toEqual([{ kind: 'x' }, []]);
+  }));
+
+it.each([
+  [1, 'erases the stored field b', undefined],
+  [2, 'keeps the field b', 'b'],
+])('over version %i, an unreadable catch-all schema warns that it %s', (version, warning, b) =>
+  run(async ({ db }) => {
+    const schemaOf = (more) => unreadable(catchAll({ title: z.string(), ...more }));
+    const [warnings, older] = [warningsOf(db), keyOf(schemaOf())];
+    await db.set(older, { title: 'a' });
+    await db.set(keyOf(schemaOf({ b: text }), version), { title: 'a', b: 'b' });
+    await db.set(older, { title: 'c' });
+    expect([await db.get(older), warnings]).toEqual([{ title: 'c', b }, [expect.stringContaining(warning)]]);
+  }),
+);
+
+it('an unreadable schema empties a record of objects without a validation for each', () =>
+  run(async ({ db }) => {
+    const schema = unreadable(z.record(z.string(), z.object({ n: z.number() })));
+    const [validate, key] = [vi.spyOn(schema['~standard'], 'validate'), keyOf(schema)];
+    await db.set(key, Object.fromEntries(Array.from({ length: 200 }, (_, n) => [`id${n}`, { n }])));
+    await db.set(key, {});
+    expect(await db.get(key)).toEqual({});
+    expect(validate.mock.calls.length).toBeLessThan(20);
   }));
