@@ -81,7 +81,14 @@ export class Listing<R = Row> extends Rows<R> {
       lookup === undefined
         ? {
             isDone: () => pager.isDone,
-            page: (limit) => checkedPage(router, selection, isFirst ? firstPage(limit) : pager.next(limit), options),
+            page: (limit) =>
+              checkedPage(
+                router,
+                selection,
+                isFirst ? firstPage(limit) : pager.next(limit),
+                options,
+                moment !== present,
+              ),
             row,
           }
         : lookupSource(router, lookup, pager, moment === place ? present : moment, options);

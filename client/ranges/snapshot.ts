@@ -90,6 +90,7 @@ export class Snapshot {
       this.#router,
       wanted.map(({ key, encoded }) => [spaceOf(key), found.get(encoded)?.value]),
       options,
+      true,
     );
     return wanted.map(({ key, encoded }) => decodeOf(key, found.get(encoded)?.value ?? null));
   }
@@ -101,7 +102,7 @@ export class Snapshot {
   async entry(key: Key, options: OperationOptions = {}): Promise<VersionedValue<unknown> | undefined> {
     checkOperationOptions(options);
     const { version, value } = await readAt(this.#router, this.#encode(key), this.#momentFor(options), options);
-    await checkValues(this.#router, [[spaceOf(key), value]], options);
+    await checkValues(this.#router, [[spaceOf(key), value]], options, true);
     return entryOf(key, version, value);
   }
 

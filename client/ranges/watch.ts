@@ -242,10 +242,8 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
 
   async #load(): Promise<void> {
     const since = this.#fetched.at;
-    const page = await checkedPage(this.#router, this.#selection, this.#nextPage(), {
-      signal: this.#options.signal,
-      timeoutMs: this.#timeoutMs,
-    });
+    const calls = { signal: this.#options.signal, timeoutMs: this.#timeoutMs };
+    const page = await checkedPage(this.#router, this.#selection, this.#nextPage(), calls, true);
     if (page.hints !== undefined && page.at >= since) this.onHints?.(page.hints.map((key) => decodeParts(key)));
     this.#page = new RowReader(rowsOutside(page.rows, this.#gap));
     while (this.#page.hasRow && this.#page.version <= since) this.#page.advance();

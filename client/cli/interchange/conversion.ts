@@ -14,7 +14,7 @@ import { formatKey } from '../data/keys.ts';
 import { InputError } from '../exit-codes.ts';
 import { checkFunctions, needsCheck } from '../../schemas/functions/reads.ts';
 import { isOther, openFunctions, otherFunctionError } from '../../schemas/functions/recorded.ts';
-import { warnOfUnprovenFunctions } from '../../layers/versions/function-warnings.ts';
+import { warnOfUnprovenFunctions } from '../../schemas/functions/warnings.ts';
 
 /**
  * The stored value as a migration would leave it, with its expiry. No later migration may come to store its defaults and the results of

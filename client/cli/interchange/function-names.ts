@@ -12,6 +12,7 @@ import type { Database, Key } from '../../index.ts';
 import { decodeKey } from '../../keys/keys.ts';
 import { spaceNameOf, spaceOf, tenantSpaceNameOf } from '../../keys/space.ts';
 import type { Definitions } from '../../layers/definitions.ts';
+import { warnOfForeignRows } from '../../schemas/functions/warnings.ts';
 import { recordForTools } from '../../layers/versions/newest-version.ts';
 import { routerOf } from '../../router-of.ts';
 import { functionNamed, isOther, isSameName, nameOf, openFunctions } from '../../schemas/functions/recorded.ts';
@@ -113,12 +114,14 @@ export class IncomingFunctions {
   }
 
   /** Rejects if the database or the definitions have other functions. Otherwise it records those that no definition will. */
-  async admit(db: Database, isDryRun: boolean): Promise<void> {
+  async admit(db: Database, isDryRun: boolean, mayBeForeign = true): Promise<void> {
     const unrecorded: string[] = [];
-    for (const name of this.#lists.keys()) {
+    for (const [name, lists] of this.#lists) {
       const record = await recordForTools(routerOf(db), name);
       if (record && this.#merged(name, record) && record.version === 0 && record.isTenant !== true)
         unrecorded.push(name);
+      const space = mayBeForeign ? this.#definitions?.spaces.get(name) : undefined;
+      if (space) warnOfForeignRows(routerOf(db), space, [...lists].join(' ').split(' ').map(versionOf));
     }
     for (const name of isDryRun ? [] : unrecorded)
       await changeRecord(routerOf(db), name, (now) => this.#merged(name, now), { onlyNewFunctions: true });

@@ -14,7 +14,7 @@ import type { Handle } from '../handle.ts';
 import { announceBuild, warnOfOwnBuild } from './build-notices.ts';
 import { builtIndexes } from './built-indexes.ts';
 import { isRecorded, recordIfEmpty } from './first-record.ts';
-import { warnOfUnprovenFunctions } from './function-warnings.ts';
+import { warnOfUnprovenFunctions } from '../../schemas/functions/warnings.ts';
 import { writerOf, type Admission } from './writer.ts';
 import { mayWrite, openFunctions, recordForWrite } from '../../schemas/functions/recorded.ts';
 

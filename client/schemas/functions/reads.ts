@@ -14,8 +14,11 @@ import { unpackRows } from '../../wire/messages/packed-rows.ts';
 import type { PackedRows } from '../../wire/messages/range-messages.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
+import { oldestRowOf } from '../compatibility.ts';
 import { knownRecord, lastStored, readCopy, readLocalCopy } from '../records.ts';
+import { identityOf } from './identity.ts';
 import { isOther, mayWrite, openFunctions, otherFunctionError, type Finding } from './recorded.ts';
+import { useOf, warnOfUnprovenFunctions } from './warnings.ts';
 import { rowVersionOf } from '../../keys/row-version.ts';
 
 export type ReadCalls = OperationOptions & { readonly staleMs?: number | undefined };
@@ -26,22 +29,16 @@ const askEveryMs = 1_000;
 interface Memory {
   readonly nextRequests: Map<string, number>;
   readonly localCopies: Map<string, SpaceRecord>;
-  /** The functions that have converted a row before the handle found any in the record, as `version space`. */
-  readonly usedEarly: Set<string>;
 }
 
 const memories = new WeakMap<Router, Memory>();
 
 function memoryOf(router: Router): Memory {
-  if (!memories.has(router))
-    memories.set(router, { nextRequests: new Map(), localCopies: new Map(), usedEarly: new Set() });
+  if (!memories.has(router)) memories.set(router, { nextRequests: new Map(), localCopies: new Map() });
   return memories.get(router) as Memory;
 }
 
 const mayMisread = ({ likeness }: Finding): boolean => likeness !== 'alike';
-
-export const wasUsedEarly = (router: Router, space: SpaceDefinition, version: number): boolean =>
-  memoryOf(router).usedEarly.has(`${version} ${space.name}`);
 
 /** False if the handle may decode any row of the space at once. `isInstant`: the read is synchronous, so it spans no migration. */
 export function needsCheck(router: Router, space: SpaceDefinition | undefined, isInstant = false): boolean {
@@ -49,6 +46,11 @@ export function needsCheck(router: Router, space: SpaceDefinition | undefined, i
   const open = openFunctions(space, knownRecord(router, space.name) ?? noSpaceRecord);
   return isInstant ? !open.every(mayWrite) : open.length > 0;
 }
+
+/** `isPast`: the rows may be from before a migration that has finished, so no write would warn of a function's hidden parts. */
+export const needsValues = (router: Router, space: SpaceDefinition | undefined, isPast: boolean): boolean =>
+  needsCheck(router, space) ||
+  (isPast && space?.versioning?.conversions.some(({ convert }) => identityOf(convert).hidden.length > 0) === true);
 
 /** For rows that have been through the functions up to `last`. @throws (rejects with) DtpError `space-outdated`. */
 export async function checkFunctions(
@@ -90,7 +92,7 @@ async function checkConversion(
     // Below feature level 6, no space has a record.
     if (!(error instanceof DtpError) || error.code !== 'not-supported') throw error;
   }
-  for (const { version } of open) memoryOf(router).usedEarly.add(`${version} ${space.name}`);
+  for (const { version } of open) useOf(router, space).usedEarly.add(version);
 }
 
 /** What the nearest node's copy of the record leaves open. */
@@ -127,10 +129,10 @@ async function refuseAny(
 type Values = readonly (readonly [SpaceDefinition | undefined, unknown])[];
 
 /** Call it between reading values and decoding them. */
-export async function checkValues(router: Router, rows: Values, calls?: ReadCalls): Promise<void> {
+export async function checkValues(router: Router, rows: Values, calls?: ReadCalls, isPast = false): Promise<void> {
   const lastFunctions = new Map<SpaceDefinition, Set<number>>();
   for (const [space, value] of rows)
-    if (space !== undefined && value && needsCheck(router, space))
+    if (space !== undefined && value && needsValues(router, space, isPast))
       lastFunctions.set(
         space,
         (lastFunctions.get(space) ?? new Set<number>()).add(schemaVersionOf(value as Value).oldestReader),
@@ -138,6 +140,10 @@ export async function checkValues(router: Router, rows: Values, calls?: ReadCall
   for (const [space, versions] of lastFunctions) {
     await checkFunctions(router, space, Math.max(...versions), calls);
     await checkConversion(router, space, Math.min(...versions), calls);
+    const [use, record] = [useOf(router, space), lastStored(router, space.name)?.record];
+    if (record !== undefined) use.oldestRowRead = Math.min(use.oldestRowRead, oldestRowOf(record));
+    if (isPast && Math.min(...versions) < oldestRowOf(record ?? noSpaceRecord))
+      warnOfUnprovenFunctions(router, space, Math.min(...versions));
   }
 }
 
@@ -154,8 +160,9 @@ export function checkedPage<Page extends { readonly rows: PackedRows }>(
   { space, tenant }: { readonly space?: SpaceDefinition | undefined; readonly tenant?: SelectedTenant | undefined },
   reading: Promise<Page>,
   calls?: ReadCalls,
+  isPast = false,
 ): Promise<Page> {
-  if (![space, ...(tenant?.spaces.values() ?? [])].some((each) => needsCheck(router, each))) return reading;
+  if (![space, ...(tenant?.spaces.values() ?? [])].some((each) => needsValues(router, each, isPast))) return reading;
   return reading.then(async (page) => {
     const cells = unpackRows(page.rows);
     const spaceAt = (i: number): SpaceDefinition | undefined =>
@@ -164,6 +171,7 @@ export function checkedPage<Page extends { readonly rows: PackedRows }>(
       router,
       Array.from({ length: cells.length / 3 }, (_, i) => [spaceAt(3 * i), cells[3 * i + 2]] as const),
       calls,
+      isPast,
     );
     return page;
   });

@@ -63,7 +63,7 @@ import {
 } from './states.ts';
 import { targetOf, type Target } from './target.ts';
 import { recordForMigration } from '../functions/recorded.ts';
-import { warnOfUnprovenFunctions } from '../../layers/versions/function-warnings.ts';
+import { warnOfUnprovenFunctions } from '../functions/warnings.ts';
 
 export interface MigrationOptions {
   readonly calls: OperationOptions;

@@ -87,3 +87,22 @@ it('an import refuses an edited function that many others follow', async () => {
   await target.db.migrate(source.app.price);
   expect(await importOldRow(target)).toMatchObject(refused);
 });
+
+it.each(['jsonl', 'backup'])('warns of a hidden part in the function that converted a foreign %s', async (format) => {
+  const capped = (limit) =>
+    project(`const Capped = z.number().transform((n) => Math.min(n, ${limit}));
+      export const price = space('price', { version: 2, migrations: { 2: (n) => Capped.parse(n) * 100 } });`);
+  const [source, target] = [await capped(5_000), await capped(9_000)];
+  const file = source.file(`rows.${format}`);
+  await source.db.set(source.app.price(1), 29);
+  await source.dtp(format === 'backup' ? 'backup' : 'export', file);
+  await target.db.migrate(target.app.price);
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const restore = ['restore-keys', file, '--prefix', '[]'];
+  if (format === 'backup') await source.defined(...restore);
+  expect(warn.mock.calls).toEqual([]);
+  const load = format === 'backup' ? [...restore, '--other-cluster'] : ['import', file];
+  expect(await target.defined(...load)).toMatchObject({ code: 0 });
+  expect(warn.mock.calls.join()).toMatch(/another database: Capped\.parse\./);
+});

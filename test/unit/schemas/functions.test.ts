@@ -359,6 +359,33 @@ it('warns each further process once of a hidden part, while rows need the functi
     expect(await warningsAt(5_000, 'write')).toEqual([]);
   }));
 
+it('warns of a hidden part after the migration only if the process may have converted a row', () =>
+  onOneNode(async ({ db, cluster }) => {
+    const Capped = z.number().transform((n) => Math.min(n, 5_000));
+    const [own, item] = [0, 1].map(() => price((n) => Capped.parse(n) * 100));
+    const [{ version: at }, early] = [await db.set(first(1), 3), await cluster.connect()];
+    await db.set(own(2), 5);
+    const held = await early.get(item(1));
+    await db.migrate(own);
+    const warned = [expect.stringContaining('Capped.parse')];
+    for (const read of [
+      (from) => from.get(item(1)),
+      (from) => from.getMany([item(1)]),
+      (from) => from.list(item).toArray(),
+    ]) {
+      const handle = await cluster.connect();
+      const warnings = warningsOf(handle);
+      await read(await handle.snapshot());
+      await handle.set(item(3), 1);
+      expect(warnings).toEqual([]);
+      await read(await handle.snapshot({ at }));
+      expect(warnings).toEqual(warned);
+    }
+    const warnings = warningsOf(early);
+    await early.set(item(1), held);
+    expect(warnings).toEqual(warned);
+  }));
+
 it('compares the oldest of hundreds of functions', () =>
   onOneNode(async ({ db }) => {
     const later = Array.from({ length: 600 }, (_, i) => [i + 3, (n) => n + 1]);
