@@ -7,7 +7,7 @@ export type Shape = readonly Variant[];
 
 export interface Variant {
   readonly fields?: Readonly<Record<string, Shape>>;
-  /** The fields that can have only one value, which tell the variants of a union apart. */
+  /** In a union, the lists of values of the fields that allow only a few. They tell its variants apart. */
   readonly literals?: Readonly<Record<string, unknown>>;
   /** Of the elements of a collection, or of all other fields. */
   readonly each?: Shape;

@@ -8,7 +8,7 @@ import type { Validator } from './schema.ts';
 /** The variants for the object around a field of `row`. Their literals rule some out, but never all: a function may have changed one. */
 function variantsAround(shape: Shape, row: unknown, path: readonly unknown[]): Shape {
   const fitting = shape.filter(({ literals }) =>
-    Object.entries(literals ?? {}).every(([name, value]) => (valueAt(row, [name]) ?? value) === value),
+    Object.entries(literals ?? {}).every(([name, values]) => [undefined, values].flat().includes(valueAt(row, [name]))),
   );
   const variants = fitting.length > 0 ? fitting : shape;
   if (path.length === 1) return variants;

@@ -27,6 +27,8 @@ const unreadable: Shape = [{ unknown: 0 }];
 /** These end a recursive schema that makes a new one for each level. */
 const depthMax = 60;
 const partsMax = 20_000;
+/** A longer list, such as one of countries, would fill the description. */
+const literalsMax = 20;
 
 /** A program may call `space()` again for each request. */
 const known = new WeakMap<object, DeclaredFields>();
@@ -47,6 +49,7 @@ const typeOf = (parts: Parts): string =>
   String(parts['typeName'] ?? parts['type'])
     .replace(/^Zod/, '')
     .toLowerCase();
+const optionsOf = (schema: Parts): Parts[] => unions.flatMap((name) => partsOf(schema)[name]).filter(isPart);
 const distinct = (shapes: readonly Shape[]): Shape =>
   [...new Map(shapes.map((each) => [JSON.stringify(each), each])).values()].flat();
 
@@ -65,8 +68,10 @@ function shapeOf(schema: unknown, outer: readonly Outer[], level: number, count:
   wrapped.push(lazy?.(), schema['kind'] === 'alias' ? schema['resolution'] : undefined);
   const own = variantOf(schema, elements.filter(isPart), (inner) => distinct(shapesOf(inner, level + 1)));
   // Equal variants of a union stay apart, or adding a field to one of them might not change the text.
-  const options = unions.flatMap((name) => parts[name]);
-  return distinct([own, shapesOf(options, level).flat(), ...shapesOf(wrapped, level)]);
+  const options = optionsOf(schema);
+  const isInUnion = outer.some((each) => each.level === level && optionsOf(each.schema as Parts).length > 1);
+  const variants = isInUnion ? own.map((each) => ({ ...each, ...literalsOf(parts) })) : own;
+  return distinct([variants, shapesOf(options, level).flat(), ...shapesOf(wrapped, level)]);
 }
 
 function variantOf(
@@ -81,24 +86,29 @@ function variantOf(
   const each = shapeOfAll(inner);
   if (!isOfArktype && !typeOf(parts).includes('object')) return each.length === 0 ? [] : [{ each }];
   const fields = Object.fromEntries(fieldsOf(parts).map(([name, field]) => [name, shapeOfAll([field])]));
-  const named = { fields, ...literalsOf(parts) };
   const others = elements.map((part) => typeOf(partsOf(part))).find((type) => type !== 'never');
   const takesAnything = others === 'unknown' || others === 'any';
-  if (others !== undefined && !takesAnything) return [{ ...named, each }];
+  if (others !== undefined && !takesAnything) return [{ fields, each }];
   const isLoose = isOfArktype
     ? parts['undeclared'] !== 'delete' && parts['undeclared'] !== 'reject'
     : takesAnything || parts['unknownKeys'] === 'passthrough' || parts['type'] === 'loose_object';
-  return [isLoose ? { ...named, isLoose } : named];
+  return [isLoose ? { fields, isLoose } : { fields }];
+}
+
+/** Empty unless the field is a literal or an enum. Arktype merges variants that differ only in a literal. */
+function valuesOf(field: Parts): unknown[] {
+  const ofArktype = (field['wrapped'] as Parts | undefined)?.['branches'] as Parts[] | undefined;
+  if (!['literal', 'enum', 'picklist'].includes(typeOf(field))) return ofArktype?.map((each) => each['unit']) ?? [];
+  const { values, value, literal, options, entries } = field;
+  return [values ?? value ?? literal ?? options ?? Object.values(entries ?? {})].flat();
 }
 
 function literalsOf(object: Parts): Pick<Variant, 'literals'> {
-  const literals = fieldsOf(object).flatMap(([name, field]) => {
-    const parts = partsOf(Object(field) as Parts);
-    const ofArktype = (parts['wrapped'] as Parts | undefined)?.['unit'];
-    const given = typeOf(parts) === 'literal' ? (parts['values'] ?? parts['value'] ?? parts['literal']) : ofArktype;
-    const [value, ...more] = [given].flat();
-    const fitsJson = typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
-    return fitsJson && more.length === 0 ? [[name, value] as const] : [];
-  });
+  const fitsJson = (value: unknown): boolean =>
+    typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
+  const literals = fieldsOf(object)
+    .map(([name, field]) => [name, valuesOf(partsOf(Object(field) as Parts))] as const)
+    .filter(([, values]) => values.length > 0 && values.length <= literalsMax && values.every(fitsJson))
+    .map(([name, values]) => [name, values.sort()] as const);
   return literals.length === 0 ? {} : { literals: Object.fromEntries(literals) };
 }

@@ -99,14 +99,14 @@ it('an unreadable schema deletes declared fields and the keys of a record withou
     expect([await db.get(key), warnings]).toEqual([{ kind: 'y', tags: {} }, []]);
   }));
 
-const tagged = (variants, object = z.looseObject) =>
-  z.union(Object.entries(variants).map(([kind, fields]) => object({ kind: z.literal(kind), ...fields })));
-const untagged = (variants) =>
-  z.union(Object.entries(variants).map(([kind, fields]) => z.looseObject({ kind: z.enum([kind]), ...fields })));
+const tagged = (variants, object = z.looseObject, tag = z.literal) =>
+  z.union(Object.entries(variants).map(([kind, fields]) => object({ kind: tag(kind), ...fields })));
+const untagged = (variants) => tagged(variants, z.looseObject, (kind) => z.string().startsWith(kind));
 
 it.each([
   ['loose variants', tagged, {}],
   ['stripping variants', (variants) => tagged(variants, z.object), {}],
+  ['variants with enums', (variants) => tagged(variants, z.looseObject, (kind) => z.enum([kind, `${kind}2`])), {}],
   ['variants without literals', untagged, { c: text }],
 ])('keeps a field that moves between %s while they swap places', (_, unionOf, x) =>
   run(async ({ db }) => {
