@@ -93,7 +93,7 @@ export function lookUp(
     // The space is empty, and its first row may come without entries.
     if (trust === null && lookup.space.versioning !== undefined && !lookup.index.isOfTable)
       validateAllRows(router, tx, lookup, (await compareRows(router, lookup, tx.moment, 'adoption')).at);
-    if (trust === null || tx.moment.at !== NEWEST || !isVersioned(lookup, trust)) return;
+    if (trust === null || !isVersioned(lookup, trust)) return;
     // A later version can write rows without touching these entries, so the commit validates the state too.
     if (attempt.number === 1) tx.footprint.offer([encodeKey(lookup.index.stateKey), trust.version, trust.value]);
     const state = await tx.get(lookup.index.stateKey);

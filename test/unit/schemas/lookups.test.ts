@@ -212,3 +212,15 @@ it.each([1, 2])('misses no write that bypasses an index while version %i is adop
     for (const lookUp of lookups) expect(await lookUp()).toBe(1);
   }),
 );
+
+it('commits no write that rests on a snapshot of an index which was dropped since', () =>
+  run(async ({ db, cluster }) => {
+    const [other, before, after] = [await cluster.connect(), withLimit(1, 18), space('user', { version: 2 })];
+    await fill(db, before);
+    const store = async (tx) => {
+      tx.set('romans', await tx.count(before.by.city.equals('Rome')));
+      await other.migrate(after);
+      await other.set(after(1), { city: 'Rome' });
+    };
+    await expect(db.transaction(store, { snapshot: true })).rejects.toMatchObject(notBuilt);
+  }));
