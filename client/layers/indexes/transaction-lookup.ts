@@ -21,6 +21,7 @@ import {
   type Trust,
 } from '../../ranges/index-state.ts';
 import { checkLookup } from '../../ranges/index-warnings.ts';
+import type { Moment } from '../../ranges/instant.ts';
 import { lookupPageRows, missingEntryOf, mustMatch, rowOfEntry, type Target } from '../../ranges/lookup.ts';
 import type { Stored } from '../../ranges/point-read.ts';
 import { flagsOf, rowOptionNames, type Row, type RowOptions, type Rows } from '../../ranges/rows.ts';
@@ -86,13 +87,17 @@ export function lookUp(
   const confirm = async (): Promise<void> => {
     // The commit validates the listed entries, so it notices a drop that starts after this.
     if (!isStillTrusted(router, trust)) trust = await trustNow();
-    if (tx.moment.at === NEWEST && isOfOtherBuild(trust?.state, lookup))
-      return validateRows(db, tx, lookup, trust?.state);
+    if (isOfOtherBuild(trust?.state, lookup)) return validateRows(db, tx, lookup, trust?.state);
     if (lookup.family !== undefined) return validateLookup(router, tx, lookup, trust);
     if (isBeingAdopted(trust?.state, lookup)) return validateAdoptedLookup(router, tx, lookup);
     // The space is empty, and its first row may come without entries.
     if (trust === null && lookup.space.versioning !== undefined && !lookup.index.isOfTable)
-      validateAllRows(router, tx, lookup, (await compareRows(router, lookup, tx.moment, 'adoption')).at);
+      validateAllRows(
+        router,
+        tx,
+        lookup,
+        (snapshotOf(tx) ?? (await compareRows(router, lookup, tx.moment, 'adoption'))).at,
+      );
     if (trust === null || !isVersioned(lookup, trust)) return;
     // A later version can write rows without touching these entries, so the commit validates the state too.
     if (attempt.number === 1) tx.footprint.offer([encodeKey(lookup.index.stateKey), trust.version, trust.value]);
@@ -153,6 +158,9 @@ export function lookUp(
   );
 }
 
+/** `requireBuilt` has checked the rows of a snapshot already, and they cannot change. */
+const snapshotOf = ({ moment }: Transaction): Moment | undefined => (moment.at === NEWEST ? undefined : moment);
+
 /** Another build can write a matching row without touching the listed entries, so the commit validates all rows. */
 async function validateRows(
   db: Handle<unknown>,
@@ -164,7 +172,7 @@ async function validateRows(
   // That conflicts with every write, unlike a lookup in this build's own turn. The lookup is right without the turn too.
   if (tx.attempt().number > 2 && (space.versioning?.version ?? 0) >= version)
     await awaitTurn(db, tx, space, version).catch(() => {});
-  const { at } = await awaitComparison(router, lookup, tx.moment, withinAttempt(tx));
+  const { at } = snapshotOf(tx) ?? (await awaitComparison(router, lookup, tx.moment, withinAttempt(tx)));
   validateAllRows(router, tx, lookup, at);
 }
 

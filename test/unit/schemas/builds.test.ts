@@ -37,6 +37,17 @@ describe.each([
       expect(await count(db, define(plain), 'bob+shop')).toBe(1);
     }));
 
+  it('commits no write that rests on a snapshot in which another build has added a row since', () =>
+    run(async ({ db, cluster }) => {
+      const other = await cluster.connect();
+      await set(other, define(plain), 'ann');
+      const store = async (tx) => {
+        tx.set('bobs', await count(tx, define(withoutTag), 'bob'));
+        await set(other, define(plain), 'bob+shop');
+      };
+      await expect(db.transaction(store, { snapshot: true })).rejects.toMatchObject(notBuilt);
+    }));
+
   it('relies on keepsIndexes only if each version since the one in force has it', () =>
     run(async ({ db }) => {
       const kept = { keepsIndexes: ['mail'] };
