@@ -56,6 +56,7 @@ export interface SchemaServiceOptions extends ClusterRowsOptions, TasksOptions, 
 
 type Refusal = readonly [ErrorCode, string];
 
+const turnRetryMs = 20;
 const requestsMax = 1_024;
 /** The status lists this many unfinished migrations. */
 const migrationsShownMax = 20;
@@ -76,7 +77,8 @@ export class SchemaService implements SpaceRecords {
   readonly #enforcement: Enforcement;
   /** The spaces whose `newestRow` or `otherFields` this node is changing. */
   readonly #raising = new Set<SpaceId>();
-  readonly #endingTurns = new Set<SpaceId>();
+  /** With what resumes the commits that wait here. */
+  readonly #endingTurns = new Map<SpaceId, (() => void)[]>();
   /** The undecided votes in a space that this replica had at the first probe for its rule. They include all from before it. */
   readonly #earlierVotes = new WeakMap<SpaceRule, TxnRecord[]>();
   #requests = 0;
@@ -137,13 +139,20 @@ export class SchemaService implements SpaceRecords {
     return ['not-ready', `the nodes are recording schema version ${version} of space "${spaceNameOfId(id)}"`];
   }
 
-  admitUnversioned(id: SpaceId): Refusal {
-    if (!this.#endingTurns.has(id)) {
-      const end = (): void => void this.#endingTurns.delete(id);
-      this.#endingTurns.add(id);
-      this.#tasks.run(this.#endTurn(id), end, end);
-    }
-    return ['not-ready', `writes without a version wait for transactions with lookups in space "${spaceNameOfId(id)}"`];
+  isEndingTurn(id: SpaceId): boolean {
+    return this.#endingTurns.has(id);
+  }
+
+  endTurn(id: SpaceId, resume?: () => void): void {
+    const waiting = this.#endingTurns.get(id) ?? [];
+    if (resume !== undefined) waiting.push(resume);
+    if (this.isEndingTurn(id)) return;
+    const end = (): void => {
+      this.#endingTurns.delete(id);
+      for (const action of waiting) action();
+    };
+    this.#endingTurns.set(id, waiting);
+    this.#tasks.run(this.#admitUnversioned(id), end, end);
   }
 
   onRequest(client: Client, message: SpaceRequest): void {
@@ -278,6 +287,18 @@ export class SchemaService implements SpaceRecords {
     const record = decodeSpaceRecord(stored.value);
     const next = withRows(record, newestRow, fields);
     if (next !== record) yield* this.#write(id, stored, next);
+  }
+
+  *#admitUnversioned(id: SpaceId): Task<void> {
+    try {
+      yield* this.#endTurn(id);
+    } catch (error) {
+      if (!(error instanceof DtpError)) throw error;
+      // Usually another node is ending it. If not, the delayed commits start this again.
+      yield* wait<void>((done) => this.#options.after(turnRetryMs, done));
+    }
+    // Replicas refuse the commits until they have stored the record.
+    yield* this.#untilEnforced(id, (yield* this.#read(id)).version);
   }
 
   /** The transactions that rely on the turn have read the state of an index, so none commits after this. */

@@ -25,6 +25,8 @@ const pollEveryMs = 20;
 const patienceMs = 2_000;
 /** A turn must have time for its enforcement, a comparison and a commit. */
 const readsPerTurn = 25;
+/** Reads do not show a slow disk. */
+const changesPerTurn = 3;
 const refusals = new Set(['not-allowed', 'not-supported', 'change-refused']);
 
 /** By attempt. */
@@ -84,20 +86,30 @@ const nameOfTurn = (router: Router, { version, turn, isChangingTurn }: SpaceReco
   [router.disconnections, version, turn, isChangingTurn].join();
 
 async function takeTurn(router: Router, name: string): Promise<void> {
-  const [{ adoption }, startMs] = [writerOf(router, { name }), router.nowMs()];
-  const seen = await readRecord(router, name);
-  const turnMs = Math.ceil(readsPerTurn * (router.nowMs() - startMs));
+  const { adoption } = writerOf(router, { name });
+  // Only the fastest read shows the network, because the others may have waited for a change of the record.
+  let readMs = Infinity;
+  const read = async (): Promise<SpaceRecord> => {
+    const startMs = router.nowMs();
+    return readRecord(router, name).finally(() => (readMs = Math.min(readMs, router.nowMs() - startMs)));
+  };
+  const seen = await read();
   const isUnchanged = (record: SpaceRecord): boolean => nameOfTurn(router, record) === nameOfTurn(router, seen);
   if (!isOurTurn(seen) && seen.turn !== undefined) {
-    const untilMs = startMs + adoptionTurnMs(seen) + (seen.isChangingTurn === true ? patienceMs : 0);
+    const untilMs = router.nowMs() + adoptionTurnMs(seen) + (seen.isChangingTurn === true ? patienceMs : 0);
     while (router.nowMs() < untilMs) {
       await pause(router.environment, pollEveryMs);
-      if (!isUnchanged(await readRecord(router, name))) return;
+      if (!isUnchanged(await read())) return;
     }
   }
   const turn = (seen.turn ?? 0) + (delaysUnversioned(seen) ? 2 : 1);
-  const enforced = await changeRecord(router, name, (now) =>
-    isOurTurn(now) || !isUnchanged(now) ? undefined : { ...now, turn, turnMs, isChangingTurn: false },
-  );
+  const turnMs = Math.ceil(Math.max(readsPerTurn * readMs, changesPerTurn * (adoption.changeMs ?? 0)));
+  let sentAtMs: number | undefined;
+  const enforced = await changeRecord(router, name, (now) => {
+    if (isOurTurn(now) || !isUnchanged(now)) return undefined;
+    sentAtMs = router.nowMs();
+    return { ...now, turn, turnMs, isChangingTurn: false };
+  });
+  if (sentAtMs !== undefined) adoption.changeMs = router.nowMs() - sentAtMs;
   if (isOurTurn(enforced)) adoption.turn = nameOfTurn(router, enforced);
 }

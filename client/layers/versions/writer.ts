@@ -28,6 +28,8 @@ const spacesMax = 10_000;
 interface Adoption {
   /** The latest turn of definitions with a version that is known to be enforced. */
   turn?: string;
+  /** How long the handle last took to store and enforce a turn. */
+  changeMs?: number;
   taking?: Promise<void> | undefined;
   /** The handle's count of disconnections when it was refused a turn. */
   refusedAt?: number;

@@ -9,7 +9,7 @@
  *   hold        a key that is held for another database's decision.
  *   range       a range that another transaction has locked or reserved.
  *   capacity    capacity again, which it gave back during one of the other waits.
- *   expiry      the deletion of an expired operand, outside the key queue.
+ *   aside       the deletion of an expired operand, or the end of a space's turn. It waits outside the key queue.
  *
  * From `lock` to `capacity` the commit has its turn. After each of these waits, all conditions are checked again.
  *
@@ -75,7 +75,7 @@ export class CommitWaiting {
     const { queue, trace, isPending, yieldToReservation } = this.#options;
     if (!isPending(commit)) return;
     invariant(
-      commit.waitsFor === null || commit.waitsFor === 'expiry',
+      commit.waitsFor === null || commit.waitsFor === 'aside',
       'a waiting commit enters the queue',
       commit.waitsFor,
     );
@@ -130,8 +130,8 @@ export class CommitWaiting {
   }
 
   /** The commit gives up its turn until `enterQueue` is called again. */
-  waitForExpiry(commit: PendingCommit): void {
-    this.#park(commit, 'expiry');
+  stepAside(commit: PendingCommit): void {
+    this.#park(commit, 'aside');
     this.#options.ranges.leave(commit);
     this.#options.queue.leave(commit.place);
   }

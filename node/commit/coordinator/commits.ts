@@ -79,7 +79,7 @@ export class Commits {
     const steps: CommitSteps = {
       enterQueue: (commit, onTurn) => this.#waiting.enterQueue(commit, onTurn),
       waitForBatch: (commit, follows) => this.#waiting.waitForBatch(commit, follows),
-      stepAside: (commit) => this.#waiting.waitForExpiry(commit),
+      stepAside: (commit) => this.#waiting.stepAside(commit),
       start: (commit) => this.#start(commit),
       lost: (commit, refusal) => this.#lost(commit, refusal),
     };

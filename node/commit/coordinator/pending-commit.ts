@@ -30,7 +30,7 @@ export const absent: ReadEntry = { version: 0, value: null };
 export type CommitState = 'waiting' | 'running' | 'applying' | 'offering' | 'leased';
 
 /** See commit-waiting.ts. */
-export type Wait = 'admission' | 'keys' | 'lock' | 'batch' | 'table' | 'hold' | 'range' | 'capacity' | 'expiry';
+export type Wait = 'admission' | 'keys' | 'lock' | 'batch' | 'table' | 'hold' | 'range' | 'capacity' | 'aside';
 
 /** The commit takes a hold, or releases it with a decision. See held-commits.ts. */
 export interface HoldStep {

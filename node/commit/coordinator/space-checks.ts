@@ -29,15 +29,16 @@ import { schemaVersionOf } from '../../../client/wire/values/schema-version.ts';
 import { hashInForce, mayHaveOtherFields, Shapes, type Guard } from '../field-guards.ts';
 import type { SpaceRule, SpaceRules } from '../space-rules.ts';
 import type { CommitAnswers } from './commit-answers.ts';
-import type { PendingCommit } from './pending-commit.ts';
+import type { CommitSteps, PendingCommit } from './pending-commit.ts';
 import { isGlobalEntry, nameClashOf } from './tenant-checks.ts';
 
 /** What the checks need from node/schemas/service.ts. */
 export interface SpaceRecords {
   /** Begins to record that the space has rows of this version and schema. Returns why a write of such a row fails meanwhile. */
   admitRows(id: SpaceId, version: number, fields?: string): readonly [ErrorCode, string];
-  /** Begins to give the turn to writers without a version. Returns why their writes fail meanwhile. */
-  admitUnversioned(id: SpaceId): readonly [ErrorCode, string];
+  /** Begins to give the turn to writers without a version. Calls `resume` when that has ended or failed, in the order of the calls. */
+  endTurn(id: SpaceId, resume?: () => void): void;
+  isEndingTurn(id: SpaceId): boolean;
   /** Whether the commit belongs to the restore that has closed the cluster. */
   isOfRestore(commit: Pick<PendingCommit, 'body'>): boolean;
 }
@@ -46,6 +47,7 @@ export interface SpaceChecksOptions {
   readonly spaceRules: SpaceRules;
   readonly spaceRecords: () => SpaceRecords;
   readonly answers: CommitAnswers;
+  readonly steps: Pick<CommitSteps, 'stepAside' | 'enterQueue'>;
 }
 
 /** Keys whose current rows may be newer than the values that replace them, or have other fields. */
@@ -63,7 +65,7 @@ export class SpaceChecks {
     this.#options = options;
   }
 
-  /** Returns null if it has refused the commit. */
+  /** Returns null if it has refused or delayed the commit. */
   check(commit: PendingCommit): Guarded | null {
     const { spaceRules, spaceRecords } = this.#options;
     const { body, operations, client } = commit;
@@ -216,9 +218,28 @@ export class SpaceChecks {
         commit,
         ...spaceRecords().admitRows(rule?.id ?? (spaceIdOfKey(key) as SpaceId), rowVersion as number),
       );
-    else if (inForce === 0 && rule !== undefined && rowVersion !== undefined && awaitsTurn(commit, rule))
-      answers.failed(commit, ...spaceRecords().admitUnversioned(rule.id));
-    else return true;
+    else return inForce > 0 || rule === undefined || this.#hasTurn(commit, rule, rowVersion !== undefined);
+    return false;
+  }
+
+  #hasTurn(commit: PendingCommit, { id, name, record }: SpaceRule, storesRow: boolean): boolean {
+    const { spaceRecords, answers, steps } = this.#options;
+    const { claims } = commit.names;
+    // A claim without a name is from a definition without indexes.
+    if (Array.isArray(claims) && claims.includes(name)) return true;
+    const isDelayed = storesRow && delaysUnversioned(record);
+    // Clients send blind writes of one key together, and would repeat them in any order. No deletion may overtake them either.
+    if (commit.body.readKeys.length === 0 && (isDelayed || spaceRecords().isEndingTurn(id))) {
+      spaceRecords().endTurn(id, () => steps.enterQueue(commit));
+      steps.stepAside(commit);
+    } else if (isDelayed) {
+      spaceRecords().endTurn(id);
+      answers.failed(
+        commit,
+        'not-ready',
+        `writes without a version wait for transactions with lookups in space "${name}"`,
+      );
+    } else return true;
     return false;
   }
 
@@ -245,11 +266,6 @@ export class SpaceChecks {
     answers.tell(commit, addNames<Message>([Tag.failed, commit.request, 'change-refused', why], names));
     answers.failed(commit, 'change-refused', why);
   }
-}
-
-/** A claim without a name is from a definition without indexes. */
-function awaitsTurn({ names: { claims } }: PendingCommit, { name, record }: SpaceRule): boolean {
-  return delaysUnversioned(record) && !(Array.isArray(claims) && claims.includes(name));
 }
 
 function claimOf({ names: { claims } }: PendingCommit, { name }: Pick<SpaceRule, 'name'>): number {

@@ -1,6 +1,12 @@
 /** Before a version is in force, a transaction's lookup is serializable with writes that bypass the index. */
 import { expect, it } from 'vitest';
 import { featurePrefix, space } from '../../../client/index.ts';
+import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
+import { takeBackup } from '../../../client/backup/take.ts';
+import { routerOf } from '../../../client/router-of.ts';
+import { readRecord } from '../../../client/schemas/records.ts';
+import { MemoryDisk } from '../../sim/memory-folder.ts';
+import { inCluster } from '../backup/scene.ts';
 import { run } from './programs.ts';
 
 const define = (version) => space('user', { version, by: { city: (u) => u.city } });
@@ -23,6 +29,7 @@ it.each([
   ['a transaction', {}],
   ['a space without rows', { isEmpty: true }],
   ['a transaction on a snapshot', { options: { snapshot: true } }],
+  ['a snapshot without rows', { isEmpty: true, options: { snapshot: true } }],
   ['a transaction that writes a plain key itself', { own: (tx) => tx.set(['user', 3], {}) }],
   ['a rival that also uses the definition', { rivals: (tx) => tx.set(user(3), {}) }],
 ])('has no write skew for %s', (_name, variant) =>
@@ -72,3 +79,64 @@ it.each([
     { nodes: 6 },
   ),
 );
+
+const storeCount = (db) => db.transaction(async (tx) => tx.set(['count'], await tx.count(user.by.city.equals('Oslo'))));
+
+async function takeTurn(db) {
+  await db.set(before(0), { city: 'Oslo' });
+  await storeCount(db);
+}
+
+it('keeps the order of plain writes that wait for the end of a turn', () =>
+  run(
+    async ({ db }) => {
+      const keys = [1, 2, 3, 4, 5, 6].map((id) => ['user', id]);
+      await takeTurn(db);
+      await Promise.all(keys.flatMap((key) => [1, 2, 3].map((n) => db.set(key, { n }))));
+      expect(await db.getMany(keys)).toEqual(keys.map(() => ({ n: 3 })));
+      await storeCount(db);
+      await Promise.all(keys.flatMap((key) => [db.set(key, {}), db.delete(key)]));
+      expect(await db.getMany(keys)).toEqual(keys.map(() => undefined));
+    },
+    { nodes: 6 },
+  ));
+
+it('ends the turn of a killed program after a restart, without one node, and with a wrong clock', () =>
+  run(
+    async ({ db, cluster, sleep }) => {
+      const holder = await cluster.connect();
+      await takeTurn(holder);
+      cluster.crashClient(holder);
+      cluster.shiftClock('c1', -3_600_000);
+      for (const node of cluster.nodes) cluster.crash(node);
+      for (const node of ['n1', 'n2']) cluster.restart(node);
+      await sleep(3_000);
+      await Promise.all([db.set(['user', 1], {}, { timeoutMs: 2_000 }), db.set(before(2), { city: 'Oslo' })]);
+      await storeCount(db);
+      expect(await db.get(['count'])).toBe(2);
+    },
+    { nodes: 3 },
+  ));
+
+it('ends a turn that comes with a backup', async () => {
+  const backup = await inCluster(({ db, raw }) =>
+    takeTurn(db).then(() => takeBackup(raw, new MemoryDisk().folder('b'))),
+  );
+  await inCluster(async ({ db, raw, cluster }) => {
+    await restoreCluster(raw, backup);
+    expect(await race(db, await cluster.connect(), {})).toEqual(refused);
+  });
+});
+
+it('gives turns the time for several commits on slow disks', () =>
+  run(
+    async ({ db, cluster, sleep }) => {
+      for (const node of cluster.nodes) cluster.slowDisk(node, 100);
+      await takeTurn(db);
+      await db.set(before(1), {});
+      await sleep(1_000);
+      await storeCount(db);
+      expect((await readRecord(routerOf(db), 'user')).turnMs).toBeGreaterThan(400);
+    },
+    { nodes: 3 },
+  ));
