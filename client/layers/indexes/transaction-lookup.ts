@@ -85,25 +85,10 @@ export function lookUp(
   // Creating and aborting the signal is expensive, so this is called only if a request is needed.
   const trustNow = (): Promise<Trust | null> => requireBuilt(router, lookup, tx.moment, withinAttempt(tx));
   const confirm = async (): Promise<void> => {
+    const comparesAtEnd = lookup.family === undefined && isBeingAdopted(trust?.state, lookup);
     // The commit validates the listed entries, so it notices a drop that starts after this.
-    if (!isStillTrusted(router, trust)) trust = await trustNow();
-    if (isOfOtherBuild(trust?.state, lookup)) return validateRows(db, tx, lookup, trust?.state);
-    if (lookup.family !== undefined) return validateLookup(router, tx, lookup, trust);
-    if (isBeingAdopted(trust?.state, lookup)) return validateAdoptedLookup(router, tx, lookup);
-    // The space is empty, and its first row may come without entries.
-    if (trust === null && lookup.space.versioning !== undefined && !lookup.index.isOfTable)
-      validateAllRows(
-        router,
-        tx,
-        lookup,
-        (snapshotOf(tx) ?? (await compareRows(router, lookup, tx.moment, 'adoption'))).at,
-      );
-    if (trust === null || !isVersioned(lookup, trust)) return;
-    // A later version can write rows without touching these entries, so the commit validates the state too.
-    if (attempt.number === 1) tx.footprint.offer([encodeKey(lookup.index.stateKey), trust.version, trust.value]);
-    const state = await tx.get(lookup.index.stateKey);
-    if (!serves(state, lookup)) throw notBuilt(lookup, state, tx.moment);
-    if (isOfOtherBuild(state, lookup)) await validateRows(db, tx, lookup, state);
+    if (!comparesAtEnd && !isStillTrusted(router, trust)) trust = await trustNow();
+    await validateIndex(db, tx, lookup, trust);
   };
 
   const page = async (count: number): Promise<Found[]> => {
@@ -156,6 +141,33 @@ export function lookUp(
     },
     { ...options, pageSize },
   );
+}
+
+/** Has the commit fail if the index may have missed a row by then. */
+async function validateIndex(
+  db: Handle<unknown>,
+  tx: Transaction,
+  lookup: LookupDefinition,
+  trust: Trust | null,
+): Promise<void> {
+  const router = routerOf(db);
+  if (isOfOtherBuild(trust?.state, lookup)) return validateRows(db, tx, lookup, trust?.state);
+  if (lookup.family !== undefined) return validateLookup(router, tx, lookup, trust);
+  if (isBeingAdopted(trust?.state, lookup)) return validateAdoptedLookup(router, tx, lookup);
+  // The space is empty, and its first row may come without entries.
+  if (trust === null && lookup.space.versioning !== undefined && !lookup.index.isOfTable)
+    validateAllRows(
+      router,
+      tx,
+      lookup,
+      (snapshotOf(tx) ?? (await compareRows(router, lookup, tx.moment, 'adoption'))).at,
+    );
+  if (trust === null || !isVersioned(lookup, trust)) return;
+  // A later version can write rows without touching these entries, so the commit validates the state too.
+  if (tx.attempt().number === 1) tx.footprint.offer([encodeKey(lookup.index.stateKey), trust.version, trust.value]);
+  const state = await tx.get(lookup.index.stateKey);
+  if (!serves(state, lookup)) throw notBuilt(lookup, state, tx.moment);
+  if (isOfOtherBuild(state, lookup)) await validateRows(db, tx, lookup, state);
 }
 
 /** `requireBuilt` has checked the rows of a snapshot already, and they cannot change. */

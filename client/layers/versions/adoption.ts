@@ -52,8 +52,10 @@ async function validate(router: Router, tx: Transaction, lookup: LookupDefinitio
   const trust = await readTrust(router, lookup, present, { signal: attempt.signal });
   if (trust === null || !isBeingAdopted(trust.state, lookup)) return runAgain();
   if (needsTurn && !(await hasTurn(router, space))) return validate(router, tx, lookup);
-  tx.footprint.offer([encodeKey(index.stateKey), trust.version, trust.value]);
-  if ((await tx.committedValue(index.stateKey)).version !== trust.version) return runAgain();
+  if (writes) {
+    tx.footprint.offer([encodeKey(index.stateKey), trust.version, trust.value]);
+    if ((await tx.committedValue(index.stateKey)).version !== trust.version) return runAgain();
+  }
   const { at } = await compareRows(router, lookup, present, 'adoption');
   if (writes && !needsTurn) validateAllRows(router, tx, lookup, at);
 }

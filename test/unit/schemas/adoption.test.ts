@@ -140,3 +140,14 @@ it('gives turns the time for several commits on slow disks', () =>
     },
     { nodes: 3 },
   ));
+
+it('does not repeat a transaction that only reads when a turn ends', () =>
+  run(async ({ db, cluster }) => {
+    const other = await cluster.connect();
+    await takeTurn(db);
+    const count = (tx) => {
+      tx.attempt().beforeCommit('prepare', () => other.set(before(1), { city: 'Rome' }));
+      return tx.count(user.by.city.equals('Oslo'));
+    };
+    expect(await db.transaction(count, { maxAttempts: 1 })).toBe(1);
+  }));
