@@ -6,14 +6,25 @@ import { receivesOn, type Doubts } from './races.ts';
 import type { Pending, Replay } from './replay.ts';
 import { labelOf, type LogRow } from './rows.ts';
 
+/** The search gives only a warning, so it may cost no more than a few replays. */
+const [passesMax, rowsMin] = [4, 100];
+
+interface Budget {
+  rows: number;
+}
+
 /** Returns the channel of a lost signal. `begin` starts the function again, with an empty log. */
 export async function findLostSignal(
   real: Replay,
   log: readonly LogRow[],
   begin: () => Promise<Replay>,
 ): Promise<string | undefined> {
-  for (const [channel, doubts] of real.races.doubts)
-    if (await new Trial(real, await begin(), channel, log).losesOneOf(doubts)) return channel;
+  const budget = { rows: Math.max(rowsMin, passesMax * log.length) };
+  // Earlier activations have tried the earlier channels.
+  for (const [channel, doubts] of [...real.races.doubts].reverse()) {
+    if (budget.rows <= 0) break;
+    if (await new Trial(real, await begin(), channel, log, budget).losesOneOf(doubts)) return channel;
+  }
   return undefined;
 }
 
@@ -21,10 +32,12 @@ class Trial {
   readonly #real: Replay;
   readonly #replay: Replay;
   readonly #channel: string;
+  readonly #budget: Budget;
   /** The rows that are not delivered yet, the first one last. */
   readonly #rest: [position: number, row: LogRow][];
 
-  constructor(real: Replay, replay: Replay, channel: string, log: readonly LogRow[]) {
+  constructor(real: Replay, replay: Replay, channel: string, log: readonly LogRow[], budget: Budget) {
+    this.#budget = budget;
     this.#real = real;
     this.#replay = replay;
     this.#channel = channel;
@@ -45,7 +58,7 @@ class Trial {
     const replay = this.#replay;
     const skipped: [number, LogRow][] = [];
     let hasAsked = false;
-    for (let hasMoved = true; ;) {
+    for (let hasMoved = true; this.#budget.rows > 0;) {
       const own = replay.pending.get(label);
       if (replay.outcome !== undefined) return own !== undefined && this.#endsAlike(hasAsked);
       const later = hasMoved && own && this.#receiveAfter(own);
@@ -58,6 +71,7 @@ class Trial {
       const next = this.#rest.at(-1);
       if (next === undefined || (next[0] >= askedAt && !hasAsked)) break;
       this.#rest.pop();
+      this.#budget.rows--;
       const [, row] = next;
       const fits = replay.pending.has(labelOf(row)) || row.kind === 'cancel' || row.kind === 'stop';
       hasMoved = fits && !withheld.has(labelOf(row));

@@ -1,9 +1,10 @@
-/** Notes the signals that the function was not seen to wait for, and after which it wants another. lost-signals.ts decides them. */
+/** Notes the signals that may have gone to a loser, and after which the function wants another. lost-signals.ts decides them. */
 import type { StepNames } from './names.ts';
 import { isLoser, type Branch } from './scope.ts';
 
 interface Step {
   readonly label: string;
+  readonly turn: number;
   readonly channels?: readonly string[];
   readonly branch?: Branch | undefined;
 }
@@ -42,9 +43,15 @@ export class Races {
     for (const channel of channels) {
       const taken = this.#taken.get(channel);
       this.#taken.delete(channel);
-      if (taken === undefined || (taken.isAwaited && !isLoser(taken.step.branch))) continue;
+      if (taken === undefined || (taken.isAwaited && !this.#mayHaveLostSince(taken.step))) continue;
       if (!this.#names.descends(this.#names.turn, taken.turn)) this.#doubt(taken.step, channel);
     }
+  }
+
+  /** A loser of `Promise.race` goes on, so it shows as a request that the function has left open. */
+  #mayHaveLostSince({ branch }: Step): boolean {
+    const [oldest] = this.#replay.pending.values();
+    return isLoser(branch) || (oldest !== undefined && oldest.turn < this.#names.turn);
   }
 
   #doubt({ label }: Step, channel: string): void {

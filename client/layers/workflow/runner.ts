@@ -179,10 +179,10 @@ async function activate(host: Host, log: Log, { claim, signal }: JobRun<Message>
   if (host.warnings.has(lostSignalTopic)) return closing;
   const channel = await findLostSignal(replay, log.entries, async () => {
     const trial = new Replay(rows);
-    const { value } = argumentOf(definition, rows, run, input);
-    const stored = log.argument?.bytes;
+    const stored = log.argument?.row && (log.argument.bytes ?? input);
+    const value = stored ? decodeValue(stored) : argumentOf(definition, rows, run, input).value;
     const begun = { ...run, length: 0, open: {} };
-    await trial.start({ ...definition, isolateRejections: true }, begun, stored ? decodeValue(stored) : value, []);
+    await trial.start({ ...definition, isolateRejections: true }, begun, value, []);
     return trial;
   });
   if (channel !== undefined) warn(host, consumer, lostSignalText(rows.id, channel), lostSignalTopic);

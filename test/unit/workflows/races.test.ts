@@ -132,6 +132,39 @@ it('warns of a loser that follows a signal which was awaited late', () =>
     await sequels['pauses first'](wf);
   }));
 
+it.each([
+  ['still handles it', (wf) => receive(wf).then(() => pause(wf))],
+  ['waits for another', (wf) => Promise.all([receive(wf), wf.receive('y')])],
+])('warns of a branch that takes a signal, and loses while it %s', (_what, take) =>
+  expectWarnings(1, 1, (wf) => Promise.race([take(wf), wf.sleep('rival', 1_000)]).then(() => receive(wf))),
+);
+
+it('the search runs no effect or schema, and does not replay once for each channel', () =>
+  withRun(async ({ db, work, send, result }) => {
+    const channels = Array.from({ length: 30 }, (_, i) => `x${i}`);
+    const [warnings, counts] = [warningsOf(db), { replays: 0, effects: 0, checks: 0 }];
+    const effect = () => void counts.effects++;
+    const validate = (value) => (value || counts.checks++, { value });
+    const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+    const fn = async (wf, again) => {
+      if (again) return wf.receive('end');
+      counts.replays++;
+      for (const channel of channels) {
+        const answer = wf.receive(channel);
+        await wf.step('a', effect, { undo: effect });
+        await wf.cleanup(() => wf.step('b', effect));
+        await answer;
+      }
+      return wf.restart(true);
+    };
+    await db.transaction((tx) => tx.startWorkflow('w', false, { id: 'r' }));
+    for (const channel of [...channels, 'end']) await send(channel, 1);
+    work(workflow('w', fn, { schema }));
+    expect(await result()).toEqual(completed(1));
+    expect.soft({ ...counts, warnings }).toMatchObject({ effects: 60, checks: 1, warnings: [] });
+    expect(counts.replays).toSatisfy((count: number) => count > 1 && count < 10);
+  }));
+
 const beside = (wf, take) => [take(wf), limit(wf).then(() => handling(wf))];
 
 it.each(
@@ -139,6 +172,10 @@ it.each(
     'a late await': (wf, take) => early(wf, take).then(() => next(wf)),
     'Promise.all': (wf, take) => Promise.all(beside(wf, take)),
     'Promise.allSettled': (wf, take) => Promise.allSettled(beside(wf, take)),
+    'Promise.all beside a timer': async (wf, take) => {
+      void wf.sleep('long', 1e9);
+      await Promise.all([take(wf), pause(wf)]).then(() => next(wf));
+    },
     'a late Promise.all': async (wf, take) => {
       const answers = beside(wf, take);
       await pause(wf);
