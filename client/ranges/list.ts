@@ -107,6 +107,11 @@ export class Listing<R = Row> extends Rows<R> {
     return at === NEWEST ? undefined : at;
   }
 
+  /** The timeline of `at`. A restore begins another. @internal */
+  get line(): string | null {
+    return this.#pager.moment.line;
+  }
+
   /** A cursor for a watch of the same range, from the list's timestamp on. Unlike `at`, it detects a restore. @internal */
   get watchCursor(): string {
     return this.#cursors('w').write({ ...this.#pager.moment, bound: '' });

@@ -3,7 +3,7 @@
  * a staged copy, so no crash leaves it in place without the marks.
  */
 import { heldKeysIn, HoldRows } from '../../client/formats/holds.ts';
-import { isSignOfLife, valueToRestore } from '../../client/layers/queue/rows/restored.ts';
+import { isSignOfLife, valueToRecover } from '../../client/layers/queue/rows/restored.ts';
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import { isHoldKey } from '../../client/wire/placement/hold-range.ts';
@@ -64,7 +64,7 @@ function changesOf({ store, topology }: OfflineStore, key: Key, version: Version
   // A worker that stays connected would renew its lease, and so keep claims that it can no longer finish.
   if (isSignOfLife({ key, value })) return [[key, null]];
   if (!isHoldKey(key)) {
-    const marked = valueToRestore(key, version, value);
+    const marked = valueToRecover(key, version, value);
     return marked === value ? [] : [[key, marked]];
   }
   // The release of a hold would replace a marked row with the one that it withholds.
@@ -74,5 +74,5 @@ function changesOf({ store, topology }: OfflineStore, key: Key, version: Version
     const stored = store.entry(each)?.value;
     return stored ? Buffer.from(stored) : null;
   });
-  return values.includes(null) ? [] : hold.rewrite(values, (each, held) => valueToRestore(each, version, held));
+  return values.includes(null) ? [] : hold.rewrite(values, (each, held) => valueToRecover(each, version, held));
 }

@@ -1,7 +1,7 @@
 /** The rows of a backup as a restore writes them. */
 import { discardedRow } from '../../formats/holds.ts';
 import { recordToRestore } from '../../layers/join/restored.ts';
-import { valueToRestore } from '../../layers/queue/rows/restored.ts';
+import { valueToRecover, valueToRestore } from '../../layers/queue/rows/restored.ts';
 import { isHoldKey, isInHoldRange } from '../../wire/placement/hold-range.ts';
 import { isSameValue, type Pair, type Row, type Rows } from '../rows.ts';
 
@@ -43,7 +43,7 @@ export async function* withMarkedWork(batches: AsyncIterable<readonly Pair[]>): 
     yield pairs.map((pair): Pair => {
       const [wanted, found] = pair;
       if (wanted === undefined || (found !== undefined && isSameValue(wanted, found))) return pair;
-      return [{ ...wanted, value: valueToRestore(wanted.key, wanted.version, wanted.value) }, found];
+      return [{ ...wanted, value: valueToRecover(wanted.key, wanted.version, wanted.value) }, found];
     });
 }
 

@@ -23,6 +23,7 @@ const whileStopped = (action) => async (cluster) => {
   await cluster.start();
 };
 const restorePoint = whileStopped((cluster) => succeed(cluster, 'restore --node n1 --from p --accept-loss'));
+const restoreKeys = (cluster) => succeed(cluster, 'restore-keys b --prefix [] --overwrite --delete-new');
 const recoverMajority = whileStopped(async (cluster) => {
   for (const id of ['n1', 'n2', 'n3'])
     for (const part of ['data', 'journal']) rmSync(path.join(cluster.dataDirectory, id, part), { recursive: true });
@@ -30,8 +31,8 @@ const recoverMajority = whileStopped(async (cluster) => {
   await succeed(cluster, `recover-majority --accept-loss ${points.join(' ')}`);
 });
 
-async function start(nodes) {
-  const cluster = await makeCluster({ nodes, config });
+async function start(nodes, settings = {}) {
+  const cluster = await makeCluster({ nodes, config: { ...config, ...settings } });
   await cluster.start();
   const db = await connect({ nodes: cluster.urls, timeoutMs: 60_000, connectTimeoutMs: 60_000 });
   onTestFinished(() => db.close());
@@ -54,7 +55,7 @@ const reported = Array(2).fill({ status: 'compensated', restored: true, possible
 it.each([
   ['restore', 1, 'checkpoint p --all', restorePoint],
   ['recover-majority', 3, 'checkpoint p --all', recoverMajority],
-  ['restore-keys', 1, 'backup b', (cluster) => succeed(cluster, 'restore-keys b --prefix [] --overwrite --delete-new')],
+  ['restore-keys', 1, 'backup b', restoreKeys],
 ])('after dtp %s, a compensation names the forgotten steps', async (_command, nodes, save, goBack) => {
   const { cluster, db } = await start(nodes);
   await db.transaction((tx) => begin(tx, 'old'));
@@ -84,4 +85,32 @@ it('a job that runs throughout the restore passes the mark on', async () => {
   await restorePoint(cluster).then(resume);
   await eventually('the job is done', () => isDone);
   expect(await cancel(db, 'r')).toEqual(reported);
+});
+
+it('after the restore of one node of two, running jobs end, and an outbox keeps its order', async () => {
+  const { cluster, db } = await start(2, { replicationFactor: 1 });
+  const numbers = Array.from({ length: 12 }, (_, i) => i);
+  const [begun, done, published] = [new Set(), new Set(), []];
+  let resume = nothing;
+  const restored = new Promise((resolve) => (resume = resolve));
+  const handler = async (job) => {
+    begun.add(job.message);
+    await restored;
+    await job.done();
+    done.add(job.message);
+  };
+  // With this many queues, some have their lease on one node and their job on the other.
+  for (const i of numbers) {
+    await db.enqueue(queue(`q${i}`), i);
+    db.work(queue(`q${i}`), handler, { onError: nothing });
+    const producer = await connect({ nodes: cluster.urls });
+    await producer.enqueue(jobs, i).finally(() => producer.close());
+  }
+  await eventually('the jobs have begun', () => begun.size === numbers.length);
+  await db.checkpoint('n1', 'p');
+  await restorePoint(cluster).then(resume);
+  db.relay(jobs, (messages) => void published.push(...messages.map(({ message }) => message)), quiet);
+  await eventually('all is published', () => published.length >= numbers.length);
+  expect.soft([...new Set(published)]).toEqual(numbers);
+  await eventually('the jobs are done', () => done.size === numbers.length);
 });

@@ -10,11 +10,16 @@ import { decodeValue, encodeValue } from '../../../wire/values/values.ts';
 import { isMessageFamily, isScheduleKey, type Envelope } from './rows.ts';
 
 /** The value to restore for a row of a backup. It is the same object unless the row is one of those. */
-export function valueToRestore(key: Key, version: Version, value: Value): Value {
+export const valueToRestore = (key: Key, version: Version, value: Value): Value => marked(key, version, value, 1);
+
+/** The same within one cluster. Other messages may get no mark, so this one must keep its place among them. */
+export const valueToRecover = (key: Key, version: Version, value: Value): Value => marked(key, version, value, 0);
+
+function marked(key: Key, version: Version, value: Value, newClusters: number): Value {
   if (value === null || !isFeatureKey(key)) return value;
   try {
     const parts = decodeKey(key);
-    if (isMessageFamily(parts[0])) return messageToRestore(value, version);
+    if (isMessageFamily(parts[0])) return messageToRestore(value, version, newClusters);
     if (isProgressKey(parts)) return progressToRestore(value);
     return isScheduleKey(parts) ? scheduleToRestore(value) : value;
   } catch {
@@ -37,11 +42,11 @@ export function isSignOfLife({ key, value }: { readonly key: Key; readonly value
   return hasWorkers && (parts[0] as unknown[])[3] === 'control' && parts[1] === 'lease';
 }
 
-function messageToRestore(value: Uint8Array, version: Version): Uint8Array {
+function messageToRestore(value: Uint8Array, version: Version, newClusters: number): Uint8Array {
   const envelope = decodeValue(value) as Envelope | null;
   if (typeof envelope?.serial !== 'string') return value;
   const [times, committed] = envelope.restored ?? [0, envelope.committed ?? version];
-  return encodeValue({ ...envelope, restored: [times + 1, committed] } satisfies Envelope);
+  return encodeValue({ ...envelope, restored: [times + newClusters, committed] } satisfies Envelope);
 }
 
 /** The key of a `Run` or a `SagaState`. */

@@ -99,7 +99,7 @@ export interface Envelope extends Rounds {
   readonly scheduledFor?: number;
   /** The version of the original commit, if the message has moved since. */
   readonly committed?: number;
-  /** How often the message was restored from a backup, and the version of its commit in the first cluster. */
+  /** How often the message was restored into a new cluster (perhaps 0), and the version of its commit in the first one. */
   readonly restored?: readonly [times: number, committed: number];
   /** Restored work has enqueued the message, so the original database may have run this job too. */
   readonly wasRestored?: true;

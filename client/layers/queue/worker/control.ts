@@ -45,6 +45,8 @@ export class Control {
   /** Both times of the clock at its last step, relative to the local timers. */
   #offsets = [0, 0];
   #readAtMs = -Infinity;
+  /** The timeline in which `liveLeases` were seen. */
+  #line: string | null = null;
 
   /** `leaseEnded` is also true when changes may have been missed. */
   constructor(consumer: Consumer, onChange: (leaseEnded: boolean) => void, isIdle = (): boolean => false) {
@@ -84,6 +86,9 @@ export class Control {
     const list = db.list(keys.control());
     const rows = await list.toArray();
     clock.observe(list.at);
+    // A restore of another node can leave these leases with claims that their workers cannot finish, or no longer know.
+    if (list.line !== this.#line) for (const id of this.liveLeases) await db.delete(keys.control('lease', id));
+    this.#line = list.line;
     this.isPaused = this.#isInGeneralPause = false;
     this.cancelled.clear();
     this.liveLeases.clear();
