@@ -27,7 +27,7 @@ interface History {
 /** An index that was built without a version has no fingerprint. */
 export type IndexInForce = Pick<RecordedIndex, 'name' | 'unique'> & Partial<RecordedIndex>;
 
-function historyOf({ details }: SpaceRecord): History {
+export function historyOf({ details }: SpaceRecord): History {
   return { functions: [], oldestRow: 1, ...(details as Partial<History> | null) };
 }
 

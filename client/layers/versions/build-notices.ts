@@ -7,7 +7,7 @@ import { coversAllProcesses, hasBuild } from '../../keys/identity/build.ts';
 import { encodePrefix } from '../../keys/prefix.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { routersOfCommands } from '../../router-of.ts';
-import { deployedBuilds, outdated, withDeployed } from '../../schemas/compatibility.ts';
+import { deployedBuilds, historyOf, outdated, withDeployed } from '../../schemas/compatibility.ts';
 import { changeRecord } from '../../schemas/records.ts';
 import { isLarge } from './command-turns.ts';
 import { writerOf } from './writer.ts';
@@ -31,9 +31,25 @@ export function warnOfOwnBuild(router: Router, space: SpaceDefinition, { indexes
   }
 }
 
+/** Nodes keep builds apart only once a version is in force. */
+function warnOfSecondBuild(router: Router, space: SpaceDefinition, record: SpaceRecord): void {
+  const { deployed } = historyOf(record);
+  if (record.version > 0 || deployed === undefined) return;
+  const index = space.indexes.find(({ name, build }) =>
+    deployed.builds.some(([each, other]) => each === name && !hasBuild([other], build)),
+  );
+  if (index === undefined) return;
+  writerOf(router, space).warnOnce(
+    'second build',
+    `Another program has written with another build of the ${index.label}, and no version is in force. If the functions differ, ` +
+      'a transaction can miss a row, and a unique value can repeat. Run db.migrate(space).',
+  );
+}
+
 /** Tells a later migration which build runs its version. No write depends on that, so none waits for it or fails with it. */
 export function announceBuild(router: Router, space: SpaceDefinition, record: SpaceRecord): void {
   const [writer, { version }] = [writerOf(router, space), schemaVersionFor(space)];
+  warnOfSecondBuild(router, space, record);
   if (writer.announcedVersion >= version || routersOfCommands.has(router) || withDeployed(space, record) === undefined)
     return;
   writer.announcedVersion = version;
@@ -41,7 +57,10 @@ export function announceBuild(router: Router, space: SpaceDefinition, record: Sp
     // A refusal would be an entry in the audit log.
     const [{ readable }, families] = [await rightsOf(router, {}), encodePrefix([[space.tenant?.name ?? space.name]])];
     if (readable.some((prefix) => isUnder(prefix, families)))
-      await changeRecord(router, space.name, (now) => withDeployed(space, now));
+      await changeRecord(router, space.name, (now) => {
+        warnOfSecondBuild(router, space, now);
+        return withDeployed(space, now);
+      });
   };
   announce().catch(() => {});
 }

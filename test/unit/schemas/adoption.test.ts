@@ -7,7 +7,7 @@ import { routerOf } from '../../../client/router-of.ts';
 import { readRecord } from '../../../client/schemas/records.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { inCluster } from '../backup/scene.ts';
-import { run } from './programs.ts';
+import { run, warningsOf } from './programs.ts';
 
 const define = (version) => space('user', { version, by: { city: (u) => u.city } });
 const [before, user] = [define(undefined), define(1)];
@@ -78,6 +78,21 @@ it.each([
     },
     { nodes: 6 },
   ),
+);
+
+it.each([
+  ['another function', space('user', { version: 1, by: { city: (u) => u.town ?? u.city } }), 1],
+  ['the same function', define(1), 0],
+  ['the same function in a higher version', define(2), 0],
+])('warns of a second build only if it differs: %s', (_name, second, count) =>
+  run(async ({ db, cluster, sleep }) => {
+    await db.set(before(0), { city: 'Oslo' });
+    const other = await cluster.connect();
+    const warnings = [warningsOf(db), warningsOf(other)];
+    await Promise.all([db.set(user(1), { city: 'Oslo' }), other.set(second(2), { city: 'Oslo' })]);
+    await sleep(2_000);
+    expect(warnings.flat().filter((text) => text.includes('another build'))).toHaveLength(count);
+  }),
 );
 
 const storeCount = (db) => db.transaction(async (tx) => tx.set(['count'], await tx.count(user.by.city.equals('Oslo'))));
