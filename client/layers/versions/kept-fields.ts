@@ -87,6 +87,28 @@ function warnIfUnreadable(router: Router, key: Key, [lost]: readonly FieldPath[]
   );
 }
 
+/** An unreadable schema takes a field of a higher version like an entry of a record, which the program may delete. */
+function warnOfNewerEntry(
+  router: Router,
+  key: Key,
+  row: unknown,
+  merged: Uint8Array,
+  omitted: readonly UndeclaredField[],
+): void {
+  const paths = omitted.filter(({ kind }) => kind === 'unknown').map(({ path }) => path);
+  if (paths.length === 0) return;
+  const [space, written] = [spaceOf(key) as SpaceDefinition, decodeValue(withoutExpiry(merged))];
+  const lost = paths
+    .filter((path) => valueAt(written, path) === undefined)
+    .find((path, i) => i >= earlyProbesMax || !provesDeclared(space.validator as Validator, row, path));
+  if (lost === undefined) return;
+  writerOf(router, space).warnOnce(
+    'newer entry',
+    `A write of ${inspect(key)} erases the field ${fieldNameOf(lost)} of a row with a higher version. The client cannot read the ` +
+      `schema of space ${inspect(space.name)}, so it cannot tell whether that version has added the field. If so, stop this program.`,
+  );
+}
+
 /** For a newer row. Only the record tells a new field from the program's own data, if a catch-all schema takes both. */
 export async function withNewerFields(
   router: Router,
@@ -107,6 +129,7 @@ export async function withNewerFields(
     .slice(0, earlyProbesMax)
     .find((path) => !passesAnyValue(space.validator as Validator, row, path));
   if (unsure !== undefined) warn(keptFieldWarning(key, unsure));
+  warnOfNewerEntry(router, key, row, merged, omitted);
   return merged;
 }
 

@@ -140,6 +140,18 @@ it.each([
   }),
 );
 
+it('an unreadable record warns that it erases an entry of a newer row', () =>
+  run(async ({ db }) => {
+    const schemaOf = (more) => unreadable(z.object({ note: text, labels: catchAll({ ...more }) }));
+    const [warnings, older] = [warningsOf(db), keyOf(schemaOf())];
+    await db.set(older, { labels: {} });
+    await db.set(keyOf(schemaOf({ b: text }), 2), { note: 'n', labels: { b: 'b' } });
+    await db.set(older, { labels: { b: 'b' } });
+    expect(warnings).toEqual([]);
+    await db.set(older, { labels: {} });
+    expect(warnings).toEqual([expect.stringContaining('erases the field labels.b')]);
+  }));
+
 it('an unreadable schema empties a record of objects without a validation for each', () =>
   run(async ({ db }) => {
     const schema = unreadable(z.record(z.string(), z.object({ n: z.number() })));
