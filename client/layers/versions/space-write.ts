@@ -12,7 +12,7 @@ import type { Value } from '../../wire/messages/transaction.ts';
 import { keepExpiry } from '../calls/expiry.ts';
 import type { Handle } from '../handle.ts';
 import { admit, admitAgain, knownAdmission } from './admission.ts';
-import { checkWrite } from './write-warnings.ts';
+import { checkCommitted, checkWrite } from './write-warnings.ts';
 import { writerOf, type Admission, type SpaceWriter } from './writer.ts';
 
 type Operation = 'expire' | 'replace';
@@ -38,6 +38,7 @@ class SpaceWrite extends WriteCall {
   readonly #operation: Operation | undefined;
   readonly #space: SpaceDefinition;
   readonly #writer: SpaceWriter;
+  readonly #isUnchecked: boolean;
   #queued: QueuedWrite | undefined;
   #isSent = false;
   #isRepeated = false;
@@ -53,7 +54,7 @@ class SpaceWrite extends WriteCall {
     this.#operation = operation;
     this.#space = spaceOf(key) as SpaceDefinition;
     this.#writer = writerOf(this.router, this.#space);
-    checkWrite(this.router, this.#writer, key, operation === 'expire' ? null : value);
+    this.#isUnchecked = checkWrite(this.router, this.#writer, key, operation === 'expire' ? null : value);
   }
 
   get #kind(): string {
@@ -122,6 +123,8 @@ class SpaceWrite extends WriteCall {
 
   protected override succeed(written: Written | PromiseLike<Written>): void {
     if (!this.#isRepeated) this.#queued?.committed(this.#kind, written);
+    if (this.#isUnchecked && 'version' in written)
+      checkCommitted(this.router, this.#writer, { key: this.#key, value: this.#value as Uint8Array }, written.version);
     super.succeed(written);
   }
 

@@ -11,19 +11,21 @@ import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { convertedOf } from '../../keys/stored.ts';
 import { warnOfMissingIndex } from '../../ranges/index-warnings.ts';
 import { readAt, type Stored } from '../../ranges/point-read.ts';
+import type { Attempt } from '../../transaction/attempt.ts';
 import { GetCall } from '../../transaction/single.ts';
 import { DtpError } from '../../wire/errors.ts';
-import type { Value } from '../../wire/messages/transaction.ts';
+import type { Value, Version } from '../../wire/messages/transaction.ts';
 import { withoutExpiry } from '../../wire/values/expiry.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
 import { builtIndexes } from './built-indexes.ts';
+import { ReplacedRows, type BlindWrite } from './replaced-rows.ts';
 import { writerOf, type SpaceWriter } from './writer.ts';
 
 const intervalMs = 1_000;
 /** These writes of a handle are checked too, so that a short script gets its warning. */
 const earlyChecks: ReadonlySet<number> = new Set([1, 2, 3, 4, 8, 16, 32]);
 
-/** A handle reads the rows of all blind writes to a space, up to this rate and this burst. */
+/** Up to this rate and burst, a row is read before its blind write. That needs no history, and warns before the program can exit. */
 const sampleIntervalMs = 20;
 const sampleBurst = 200;
 
@@ -34,8 +36,11 @@ class SampleRead extends GetCall<Stored> {
   }
 }
 
-/** Call it for every change through a definition. `value` is null unless the change replaces the value. `seen` is its old one. */
-export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value: Value, seen: Value = null): void {
+/**
+ * Call it for every change through a definition. `value` is null unless the change replaces the value. `seen` is its old one.
+ * If it returns true, call `checkCommitted` once the change has committed.
+ */
+export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value: Value, seen: Value = null): boolean {
   const space = spaceOf(key) as SpaceDefinition;
   const count = ++writer.writes;
   if (value !== null) warnOfErasedFields(router, key, value, space.indexes.length === 0 ? seen : null);
@@ -45,17 +50,59 @@ export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value:
     value !== null &&
     seen === null &&
     space.indexes.length === 0 &&
-    space.stripped !== undefined &&
+    space.stripped?.isExhausted === false &&
+    writer.mayReadRows &&
     space.validator?.range === undefined;
-  if ((claim !== 0 && !needsSample) || space.beforeWrite !== undefined || space.isOfGateway === true) return;
+  if ((claim !== 0 && !needsSample) || space.beforeWrite !== undefined || space.isOfGateway === true) return false;
   const nowMs = router.nowMs();
-  if (needsSample && writer.samplesPaidAtMs < nowMs + sampleBurst * sampleIntervalMs) {
+  const isWithinRate = writer.samplesPaidAtMs < nowMs + sampleBurst * sampleIntervalMs;
+  if (needsSample && isWithinRate) {
     writer.samplesPaidAtMs = Math.max(writer.samplesPaidAtMs, nowMs) + sampleIntervalMs;
     void sampleRow(router, writer, key, value);
   }
-  if (claim !== 0 || (nowMs < writer.checkedAtMs + intervalMs && !earlyChecks.has(count))) return;
-  writer.checkedAtMs = nowMs;
-  checkIndexes(router, space, key).catch(ignore);
+  if (claim === 0 && (nowMs >= writer.checkedAtMs + intervalMs || earlyChecks.has(count))) {
+    writer.checkedAtMs = nowMs;
+    checkIndexes(router, space, key).catch(ignore);
+  }
+  return needsSample && !isWithinRate;
+}
+
+export function checkCommitted(router: Router, writer: SpaceWriter, write: BlindWrite, version: Version): void {
+  const { name } = spaceOf(write.key) as SpaceDefinition;
+  writer.replacedRows ??= new ReplacedRows(router, {
+    found: ({ key, value }, before) => warnOfErasedFields(router, key, value, before),
+    failed(error) {
+      noteRefusal(writer, error);
+      writer.warnOnce(
+        'unchecked',
+        `Some writes to space ${inspect(name)} were not checked for erased fields: ${(error as Error).message} ` +
+          'Give the space a version, so that writes keep the fields that its schema does not declare.',
+      );
+    },
+  });
+  if (writer.mayReadRows) writer.replacedRows.add(write, version);
+}
+
+const uncheckedWrites = new WeakMap<object, BlindWrite[]>();
+
+export function checkAfterCommit(
+  router: Router,
+  attempt: Pick<Attempt<never>, 'afterOutcome'>,
+  write: BlindWrite,
+): void {
+  const writes = uncheckedWrites.get(attempt) ?? [];
+  if (writes.push(write) > 1) return;
+  uncheckedWrites.set(attempt, writes);
+  attempt.afterOutcome((outcome) => {
+    if (outcome.kind !== 'committed' || outcome.version === undefined) return;
+    for (const each of writes)
+      checkCommitted(router, writerOf(router, spaceOf(each.key) as SpaceDefinition), each, outcome.version);
+  });
+}
+
+/** Each refusal is an entry in the audit log. */
+function noteRefusal(writer: SpaceWriter, error: unknown): void {
+  if (error instanceof DtpError && error.code === 'not-allowed') writer.mayReadRows = false;
 }
 
 /** A newer row keeps its fields, and the option `migrate` removes fields on purpose. */
@@ -97,12 +144,10 @@ async function replacedBy(router: Router, key: Key, written: Uint8Array): Promis
 }
 
 async function sampleRow(router: Router, writer: SpaceWriter, key: Key, value: Uint8Array): Promise<void> {
-  if (!writer.mayReadRows) return;
   try {
     warnOfErasedFields(router, key, value, await replacedBy(router, key, value));
   } catch (error) {
-    // Each refusal is an entry in the audit log.
-    if (error instanceof DtpError && error.code === 'not-allowed') writer.mayReadRows = false;
+    noteRefusal(writer, error);
   }
 }
 

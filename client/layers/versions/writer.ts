@@ -3,6 +3,7 @@ import type { Router } from '../../connection/routing.ts';
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import type { Index } from '../../keys/indexes.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
+import type { ReplacedRows } from './replaced-rows.ts';
 
 /** The terms on which a versioned definition writes. */
 export interface Admission {
@@ -49,6 +50,7 @@ export class SpaceWriter {
   /** For write-warnings.ts. */
   checkedAtMs = -Infinity;
   samplesPaidAtMs = -Infinity;
+  replacedRows: ReplacedRows | undefined;
   isCheckingIndexes = false;
   mayReadRows = true;
   mayReadIndexes = true;

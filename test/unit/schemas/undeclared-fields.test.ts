@@ -249,6 +249,33 @@ describe('without a version, a write names an erased field', () => {
       expect(warnings).toEqual([namesRare, namesRare]);
     }));
 
+  it.each([
+    ['setMany', (db, keys) => db.setMany(keys.map((key) => [key, {}]))],
+    ['set', (db, keys) => Promise.all(keys.map((key) => db.set(key, {})))],
+  ])('of one row among many that %s replaces just before the handle closes', (_, write) =>
+    run(async ({ cluster }) => {
+      const db = await cluster.connect();
+      const [warnings, rows] = [warningsOf(db), space('ticket', z.object({ a: text }))];
+      await db.setMany(ids(1_200).map((i) => [['ticket', i], i === 1_150 ? { rare: 1 } : { a: 'a' }]));
+      await write(
+        db,
+        ids(1_200).map((i) => rows(i)),
+      );
+      await db.close();
+      expect(warnings).toEqual([namesRare]);
+    }),
+  );
+
+  it('or says that it could not read the replaced rows', () =>
+    run(async ({ cluster }) => {
+      const db = await cluster.connect();
+      const [warnings, rows] = [warningsOf(db), space('ticket', z.object({ a: text }))];
+      await db.setMany(ids(300).map((i) => [rows(i), {}]));
+      for (const node of cluster.nodes) cluster.crash(node);
+      await db.close();
+      expect(warnings).toEqual([expect.stringContaining('were not checked')]);
+    }));
+
   it('of one listed row among many with another field', () =>
     run(async ({ db }) => {
       const [warnings, rows] = [warningsOf(db), space('ticket', z.object({ a: text }))];

@@ -1,0 +1,105 @@
+/** Reads from the history, in batches, the rows that committed writes have replaced. No write waits for that. */
+import type { Router } from '../../connection/routing.ts';
+import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
+import { asking } from '../../ranges/page-call.ts';
+import { readEach } from '../../ranges/read-many.ts';
+import type { Timer } from '../../wire/environment.ts';
+import type { Value, Version } from '../../wire/messages/transaction.ts';
+
+export interface BlindWrite {
+  readonly key: Key;
+  readonly value: Uint8Array;
+}
+
+export interface ReplacedRowsHandlers {
+  found(write: BlindWrite, before: Value): void;
+  /** Some rows stay unread. */
+  failed(error: unknown): void;
+}
+
+interface Batch {
+  /** The first write of each key. */
+  readonly writes: Map<EncodedKey, BlindWrite>;
+  readonly timer: Timer;
+  firstVersion: Version;
+  bytes: number;
+}
+
+const batchMs = 20;
+const closingMs = 1_000;
+/** Bounds the memory if writes outrun the reads. */
+const waitingBytesMax = 64 * 1_024 * 1_024;
+const bytesPerWrite = 256;
+
+const unfinished = new WeakMap<Router, Set<ReplacedRows>>();
+
+export class ReplacedRows {
+  readonly #router: Router;
+  readonly #handlers: ReplacedRowsHandlers;
+  #batch: Batch | undefined;
+  #waitingBytes = 0;
+  #reading: Promise<unknown> = Promise.resolve();
+
+  constructor(router: Router, handlers: ReplacedRowsHandlers) {
+    this.#router = router;
+    this.#handlers = handlers;
+  }
+
+  add(write: BlindWrite, version: Version): void {
+    if (this.#router.closed) return;
+    if (this.#waitingBytes > waitingBytesMax)
+      return this.#handlers.failed(new Error('The writes are faster than the check.'));
+    const [batch, key] = [(this.#batch ??= this.#newBatch()), encodeKey(write.key)];
+    batch.firstVersion = Math.min(batch.firstVersion, version);
+    if (batch.writes.has(key)) return;
+    const bytes = bytesPerWrite + key.length + write.value.length;
+    batch.writes.set(key, write);
+    batch.bytes += bytes;
+    this.#waitingBytes += bytes;
+  }
+
+  /** Resolves when the rows of all earlier writes have been read. */
+  flush(): Promise<unknown> {
+    const batch = this.#batch;
+    this.#batch = undefined;
+    batch?.timer.cancel();
+    if (batch !== undefined) this.#reading = Promise.allSettled([this.#reading, this.#read(batch)]).then(() => {});
+    return this.#reading;
+  }
+
+  #newBatch(): Batch {
+    const router = this.#router;
+    unfinished.set(router, (unfinished.get(router) ?? new Set<ReplacedRows>()).add(this));
+    return {
+      writes: new Map(),
+      timer: router.later(batchMs, () => void this.flush()),
+      firstVersion: Infinity,
+      bytes: 0,
+    };
+  }
+
+  async #read({ writes, firstVersion, bytes }: Batch): Promise<void> {
+    const router = this.#router;
+    const source = { router, ask: asking(router, {}), moment: { at: firstVersion - 1, line: null } };
+    try {
+      await readEach(source, [...writes.keys()], (key, { value }) =>
+        this.#handlers.found(writes.get(key) as BlindWrite, value),
+      );
+    } catch (error) {
+      this.#handlers.failed(error);
+    } finally {
+      this.#waitingBytes -= bytes;
+      if (this.#waitingBytes === 0) unfinished.get(router)?.delete(this);
+    }
+  }
+}
+
+/** Runs `close` once the last rows are read, and at once if there are none. */
+export function closeAfterReplacedRows(router: Router, close: () => Promise<void>): Promise<void> {
+  const busy = [...(unfinished.get(router) ?? [])];
+  if (busy.length === 0 || router.closed) return close();
+  return new Promise<unknown>((resolve) => {
+    router.later(closingMs, () => resolve(undefined));
+    void Promise.all(busy.map((each) => each.flush())).then(resolve);
+  }).then(close);
+}
