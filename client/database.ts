@@ -70,7 +70,6 @@ import { deleteFound } from './layers/indexes/delete-found.ts';
 import { isIndexed } from './layers/indexes/maintenance.ts';
 import { reindex, type AnySpace, type Reindexed, type ReindexOptions } from './layers/indexes/reindex.ts';
 import { repairAfter } from './layers/versions/refusals.ts';
-import { closeAfterReplacedRows } from './layers/versions/replaced-rows.ts';
 import { writeCall } from './layers/versions/space-write.ts';
 import { migrate } from './schemas/migration/migrate.ts';
 import type { Migrated, MigrateOptions, MigrationCheck } from './schemas/migration/types.ts';
@@ -465,7 +464,7 @@ export class Database extends Administration {
 
   /** Ends everything under way - calls reject with `closed`, commits already sent with TransactionOutcomeUnknown - and all connections. May be called again. */
   close(): Promise<void> {
-    return closeAfterCleanup(this, () => closeAfterReplacedRows(this.#router, () => closeWithBackups(this.#router)));
+    return closeAfterCleanup(this, () => closeWithBackups(this.#router));
   }
 
   /** For `await using`. */

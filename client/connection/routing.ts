@@ -34,6 +34,8 @@ export interface ClientStats {
   readonly resolved: number;
 }
 
+const lastReadsMs = 1_000;
+
 export class Router {
   readonly environment: Environment;
   readonly settings: Settings;
@@ -54,7 +56,11 @@ export class Router {
   /** What was learned before this count last rose may be of a cluster that has since been restored to an earlier time. */
   disconnections = 0;
   readonly writeQueues = new WriteQueues();
+  /** Background reads for which `close` keeps the sessions open a moment, after it has ended the program's calls. */
+  readonly lastReads = new Set<{ flush(): Promise<unknown> }>();
+  #lingering: Promise<void> | undefined;
   readonly #timers: CallTimers;
+  readonly #sessionTimers: CallTimers;
   readonly #connections: Connections;
   readonly #routes = new Routes((node) => this.#connections.peers.get(node)?.session ?? null);
   #pairRoutes: PairRoutes | null = null;
@@ -86,7 +92,8 @@ export class Router {
     this.cache = new Cache(settings.cacheBytes, () => this.nowMs());
     this.#timers = new CallTimers(environment);
     this.retries = new RetryBudget(environment, this.#timers);
-    this.#connections = new Connections(settings, environment, this.#timers, {
+    this.#sessionTimers = new CallTimers(environment);
+    this.#connections = new Connections(settings, environment, this.#sessionTimers, {
       changed: () => {
         this.lockout = this.#connections.lockout;
         opening.check();
@@ -287,8 +294,27 @@ export class Router {
       this.#connections.stopDialling();
       // Calls first, while their messages can still be sent; none can begin any more.
       this.#timers.close();
-      this.#connections.close();
+      if (this.lastReads.size === 0) this.#disconnect();
+      else this.#lingering = this.#finishLastReads().then(() => this.#disconnect());
     }
+    return this.#lingering?.then(() => this.#detach()) ?? this.#detach();
+  }
+
+  #finishLastReads(): Promise<unknown> {
+    return new Promise((resolve) => {
+      this.#sessionTimers.later(lastReadsMs, () => resolve(undefined));
+      void Promise.allSettled([...this.lastReads].map((each) => each.flush())).then(resolve);
+    });
+  }
+
+  #disconnect(): void {
+    this.lastReads.clear();
+    this.#timers.failRemainingCalls();
+    this.#sessionTimers.close();
+    this.#connections.close();
+  }
+
+  #detach(): Promise<void> {
     const sent = new Promise<void>((resolve) => this.environment.defer(resolve));
     const { embedded } = this.settings;
     return embedded === undefined ? sent : sent.then(() => embedded.detach());

@@ -81,9 +81,11 @@ function inside({ fields, each }: Variant, step: unknown): Shape | undefined {
 }
 
 export function shapeAt(shape: Shape, step: unknown): Shape {
+  const only = shape.length === 1 ? shape[0] : undefined;
+  if (only !== undefined) return only.unknown === undefined ? (inside(only, step) ?? []) : shape;
   const inner = shape.flatMap((variant) => (variant.unknown === undefined ? (inside(variant, step) ?? []) : variant));
   // The variants of a recursive union would multiply at each level.
-  return shape.length > 1 ? [...new Set(inner)] : inner;
+  return [...new Set(inner)];
 }
 
 const shapeAround = (shape: Shape, path: readonly unknown[]): Shape => path.slice(0, -1).reduce<Shape>(shapeAt, shape);
@@ -98,6 +100,9 @@ const catchesAll = ({ fields, each }: Variant, name: string): boolean =>
   each !== undefined && fields !== undefined && !Object.hasOwn(fields, name) && Object.keys(fields).length > 0;
 
 function kindOf(shape: Shape, name: string): UndeclaredField['kind'] | undefined {
+  // The common case, which every field of every replaced row takes.
+  const fields = shape.length === 1 ? shape[0]?.fields : undefined;
+  if (fields !== undefined && Object.hasOwn(fields, name)) return undefined;
   if (shape.every((variant) => catchesAll(variant, name))) return 'loose';
   if (shape.every((variant) => inside(variant, name) !== undefined && !catchesAll(variant, name))) return undefined;
   if (shape.some(({ unknown }) => unknown !== undefined)) return 'unknown';

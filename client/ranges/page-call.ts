@@ -165,6 +165,13 @@ export class PageCall extends Call<Page> implements Exchange {
   }
 }
 
+/** The application has not made this call. */
+export class UntracedPage extends PageCall {
+  protected override get traceSubject(): null {
+    return null;
+  }
+}
+
 /**
  * A cluster's partition count never changes. A replacement cluster queried with the old count would return only some of
  * its keys.

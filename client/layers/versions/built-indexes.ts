@@ -1,7 +1,7 @@
 /** The indexes that programs without a version have built. */
 import type { Router } from '../../connection/routing.ts';
 import { featureFamily } from '../../keys/feature-keys.ts';
-import { PageCall, type Ask } from '../../ranges/page-call.ts';
+import { UntracedPage, type Ask } from '../../ranges/page-call.ts';
 import { present } from '../../ranges/instant.ts';
 import { Pager } from '../../ranges/pages.ts';
 import { rowDecoder, Rows } from '../../ranges/rows.ts';
@@ -9,13 +9,6 @@ import { select } from '../../ranges/selector.ts';
 import type { IndexInForce } from '../../schemas/compatibility.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { writerOf } from './writer.ts';
-
-/** The application has not made this call. */
-class UntracedPage extends PageCall {
-  protected override get traceSubject(): null {
-    return null;
-  }
-}
 
 /** None for a user who may not read them. */
 export async function builtIndexes(router: Router, name: string): Promise<IndexInForce[]> {

@@ -1,7 +1,7 @@
 /** Reads from the history, in batches, the rows that committed writes have replaced. No write waits for that. */
 import type { Router } from '../../connection/routing.ts';
 import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
-import { asking } from '../../ranges/page-call.ts';
+import { UntracedPage, type Ask } from '../../ranges/page-call.ts';
 import { readEach } from '../../ranges/read-many.ts';
 import type { Timer } from '../../wire/environment.ts';
 import type { Value, Version } from '../../wire/messages/transaction.ts';
@@ -26,12 +26,15 @@ interface Batch {
 }
 
 const batchMs = 20;
-const closingMs = 1_000;
 /** Bounds the memory if writes outrun the reads. */
 const waitingBytesMax = 64 * 1_024 * 1_024;
 const bytesPerWrite = 256;
 
-const unfinished = new WeakMap<Router, Set<ReplacedRows>>();
+class LastRead extends UntracedPage {
+  override get outlivesClose(): boolean {
+    return true;
+  }
+}
 
 export class ReplacedRows {
   readonly #router: Router;
@@ -69,7 +72,7 @@ export class ReplacedRows {
 
   #newBatch(): Batch {
     const router = this.#router;
-    unfinished.set(router, (unfinished.get(router) ?? new Set<ReplacedRows>()).add(this));
+    router.lastReads.add(this);
     return {
       writes: new Map(),
       timer: router.later(batchMs, () => void this.flush()),
@@ -80,7 +83,8 @@ export class ReplacedRows {
 
   async #read({ writes, firstVersion, bytes }: Batch): Promise<void> {
     const router = this.#router;
-    const source = { router, ask: asking(router, {}), moment: { at: firstVersion - 1, line: null } };
+    const ask: Ask = (question) => new LastRead(router, question, {}).begin();
+    const source = { router, ask, moment: { at: firstVersion - 1, line: null } };
     try {
       await readEach(source, [...writes.keys()], (key, { value }) =>
         this.#handlers.found(writes.get(key) as BlindWrite, value),
@@ -89,17 +93,7 @@ export class ReplacedRows {
       this.#handlers.failed(error);
     } finally {
       this.#waitingBytes -= bytes;
-      if (this.#waitingBytes === 0) unfinished.get(router)?.delete(this);
+      if (this.#waitingBytes === 0) router.lastReads.delete(this);
     }
   }
-}
-
-/** Runs `close` once the last rows are read, and at once if there are none. */
-export function closeAfterReplacedRows(router: Router, close: () => Promise<void>): Promise<void> {
-  const busy = [...(unfinished.get(router) ?? [])];
-  if (busy.length === 0 || router.closed) return close();
-  return new Promise<unknown>((resolve) => {
-    router.later(closingMs, () => resolve(undefined));
-    void Promise.all(busy.map((each) => each.flush())).then(resolve);
-  }).then(close);
 }

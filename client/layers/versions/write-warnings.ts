@@ -10,7 +10,8 @@ import { omissionOf } from '../../keys/omitted-fields.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { convertedOf } from '../../keys/stored.ts';
 import { warnOfMissingIndex } from '../../ranges/index-warnings.ts';
-import { readAt, type Stored } from '../../ranges/point-read.ts';
+import { UntracedPage, type Ask } from '../../ranges/page-call.ts';
+import { readOne, type Stored } from '../../ranges/point-read.ts';
 import type { Attempt } from '../../transaction/attempt.ts';
 import { GetCall } from '../../transaction/single.ts';
 import { DtpError } from '../../wire/errors.ts';
@@ -64,7 +65,16 @@ export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value:
     writer.checkedAtMs = nowMs;
     checkIndexes(router, space, key).catch(ignore);
   }
-  return needsSample && !isWithinRate;
+  return needsSample && !isWithinRate && hasFields(space);
+}
+
+function hasFields({ validator }: SpaceDefinition): boolean {
+  try {
+    return validator?.declared.shape.length !== 0;
+  } catch {
+    // A lazy part of the schema has thrown, so `erasedFields` would find nothing.
+    return false;
+  }
 }
 
 export function checkCommitted(router: Router, writer: SpaceWriter, write: BlindWrite, version: Version): void {
@@ -73,9 +83,12 @@ export function checkCommitted(router: Router, writer: SpaceWriter, write: Blind
     found: ({ key, value }, before) => warnOfErasedFields(router, key, value, before),
     failed(error) {
       noteRefusal(writer, error);
+      if (!writer.mayReadRows) return;
+      // The message of a call says that nothing was written, which is not true of these writes.
+      const reason = error instanceof DtpError ? `A read failed with ${error.code}.` : (error as Error).message;
       writer.warnOnce(
         'unchecked',
-        `Some writes to space ${inspect(name)} were not checked for erased fields: ${(error as Error).message} ` +
+        `Some writes to space ${inspect(name)} were not checked for erased fields. ${reason} ` +
           'Give the space a version, so that writes keep the fields that its schema does not declare.',
       );
     },
@@ -140,7 +153,8 @@ async function replacedBy(router: Router, key: Key, written: Uint8Array): Promis
   const found = await new SampleRead(router, key, {}, (version, value) => ({ version, value })).begin();
   if (found.value === null || Buffer.compare(withoutExpiry(found.value), withoutExpiry(written)) !== 0)
     return found.value;
-  return (await readAt(router, encodeKey(key), { at: found.version - 1, line: null }, {})).value;
+  const ask: Ask = (question) => new UntracedPage(router, question, {}).begin();
+  return (await readOne(router, ask, encodeKey(key), { at: found.version - 1, line: null })).value;
 }
 
 async function sampleRow(router: Router, writer: SpaceWriter, key: Key, value: Uint8Array): Promise<void> {
