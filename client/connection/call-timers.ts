@@ -19,7 +19,7 @@ export interface Watched {
   readonly deadlineAtMs: number;
   /** The call is expected to wait for long. */
   readonly isHeldOpen?: boolean;
-  /** One of the router's `lastReads`. */
+  /** One of `Shutdown.lastReads`. */
   readonly outlivesClose?: boolean;
   expire(): void;
   failIfLockedOut?(): void;

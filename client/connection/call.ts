@@ -82,7 +82,7 @@ export abstract class Call<R> implements Abortable {
     return null;
   }
 
-  /** See `Router.lastReads`. */
+  /** See `Shutdown.lastReads`. */
   get outlivesClose(): boolean {
     return false;
   }
@@ -100,7 +100,8 @@ export abstract class Call<R> implements Abortable {
   }
 
   #begin(): Promise<R> {
-    if (this.router.closed && !(this.outlivesClose && this.router.lastReads.size > 0)) throw this.#errorFor('closed', undefined);
+    if (this.router.closed && !(this.outlivesClose && this.router.shutdown.lastReads.size > 0))
+      throw this.#errorFor('closed', undefined);
     if (this.#signal?.aborted === true) throw this.#errorFor('cancelled', this.#signal.reason);
     if (this.#isLockedOut) throw this.#lockedOut();
     if (this.#signal !== undefined) follow(this.#signal, this);

@@ -1,4 +1,5 @@
 /** Which node a request goes to; and what all calls of one database handle share. */
+import { Shutdown } from './shutdown.ts';
 import { WriteQueues } from './write-queues.ts';
 import { Cache } from '../transaction/cache.ts';
 import { CallTimers, type Watched } from './call-timers.ts';
@@ -34,8 +35,6 @@ export interface ClientStats {
   readonly resolved: number;
 }
 
-const lastReadsMs = 1_000;
-
 export class Router {
   readonly environment: Environment;
   readonly settings: Settings;
@@ -56,11 +55,8 @@ export class Router {
   /** What was learned before this count last rose may be of a cluster that has since been restored to an earlier time. */
   disconnections = 0;
   readonly writeQueues = new WriteQueues();
-  /** Background reads for which `close` keeps the sessions open a moment, after it has ended the program's calls. */
-  readonly lastReads = new Set<{ flush(): Promise<unknown> }>();
-  #lingering: Promise<void> | undefined;
+  readonly shutdown: Shutdown;
   readonly #timers: CallTimers;
-  readonly #sessionTimers: CallTimers;
   readonly #connections: Connections;
   readonly #routes = new Routes((node) => this.#connections.peers.get(node)?.session ?? null);
   #pairRoutes: PairRoutes | null = null;
@@ -92,8 +88,8 @@ export class Router {
     this.cache = new Cache(settings.cacheBytes, () => this.nowMs());
     this.#timers = new CallTimers(environment);
     this.retries = new RetryBudget(environment, this.#timers);
-    this.#sessionTimers = new CallTimers(environment);
-    this.#connections = new Connections(settings, environment, this.#sessionTimers, {
+    this.shutdown = new Shutdown(environment, this.#timers);
+    this.#connections = new Connections(settings, environment, this.shutdown.sessionTimers, {
       changed: () => {
         this.lockout = this.#connections.lockout;
         opening.check();
@@ -290,32 +286,8 @@ export class Router {
 
   /** Ends all that is under way: calls, timers, sessions. Resolves when the last words have been sent. */
   close(): Promise<void> {
-    if (!this.closed) {
-      this.#connections.stopDialling();
-      // Calls first, while their messages can still be sent; none can begin any more.
-      this.#timers.close();
-      if (this.lastReads.size === 0) this.#disconnect();
-      else this.#lingering = this.#finishLastReads().then(() => this.#disconnect());
-    }
-    return this.#lingering?.then(() => this.#detach()) ?? this.#detach();
-  }
-
-  #finishLastReads(): Promise<unknown> {
-    return new Promise((resolve) => {
-      this.#sessionTimers.later(lastReadsMs, () => resolve(undefined));
-      void Promise.allSettled([...this.lastReads].map((each) => each.flush())).then(resolve);
-    });
-  }
-
-  #disconnect(): void {
-    this.lastReads.clear();
-    this.#timers.failRemainingCalls();
-    this.#sessionTimers.close();
-    this.#connections.close();
-  }
-
-  #detach(): Promise<void> {
-    const sent = new Promise<void>((resolve) => this.environment.defer(resolve));
+    if (!this.closed) this.shutdown.begin(this.#connections);
+    const sent = this.shutdown.sent();
     const { embedded } = this.settings;
     return embedded === undefined ? sent : sent.then(() => embedded.detach());
   }

@@ -72,7 +72,7 @@ export class ReplacedRows {
 
   #newBatch(): Batch {
     const router = this.#router;
-    router.lastReads.add(this);
+    router.shutdown.lastReads.add(this);
     return {
       writes: new Map(),
       timer: router.later(batchMs, () => void this.flush()),
@@ -93,7 +93,7 @@ export class ReplacedRows {
       this.#handlers.failed(error);
     } finally {
       this.#waitingBytes -= bytes;
-      if (this.#waitingBytes === 0) router.lastReads.delete(this);
+      if (this.#waitingBytes === 0) router.shutdown.lastReads.delete(this);
     }
   }
 }
