@@ -47,9 +47,13 @@ function withPlainExports(code) {
   );
 }
 
+/** This keeps the package smaller. No source indents with tabs, so no template literal changes. */
+const withoutIndentation = (code) => code.replaceAll(/^\t+/gm, '');
+
 /** Keeps the positions that stack traces need: every source line, and every call. That is a third of a full map. */
 function reducedMap({ code, map: { sources, sourcesContent, mappings } }) {
   const lines = code.split('\n');
+  const indents = lines.map((line) => line.length - withoutIndentation(line).length);
   const call = /new |await |#?[\w$]*\(/y;
   const reduced = decode(mappings).map((segments, line) =>
     segments
@@ -57,7 +61,7 @@ function reducedMap({ code, map: { sources, sourcesContent, mappings } }) {
         call.lastIndex = column;
         return source !== segments[i - 1]?.[1] || sourceLine !== segments[i - 1]?.[2] || call.test(lines[line]);
       })
-      .map((segment) => segment.slice(0, 4)),
+      .map((segment) => [Math.max(0, segment[0] - indents[line]), ...segment.slice(1, 4)]),
   );
   // The package has its own sources as files, but not those of inlined packages.
   const embedded = sources.map((source, i) => (source.includes('node_modules') ? sourcesContent[i] : null));
@@ -93,12 +97,12 @@ async function bundle(folder, entries, external) {
   writeFileSync(path.join(dir, 'parser.cjs'), lazyParser);
   for (const chunk of output.filter(({ type }) => type === 'chunk')) {
     const code = folder === 'esm' ? chunk.code : withPlainExports(chunk.code);
-    // The simulator never runs in production, and its maps, sources and indentation would add a megabyte to the package.
+    // The simulator never runs in production, and its maps and sources would add a megabyte to the package.
     const isMapped = chunk.map && !chunk.moduleIds.some((id) => id.startsWith(path.join(root, 'node', 'testing')));
-    const hinted = withTracingHint(code, chunk);
+    const hinted = withoutIndentation(withTracingHint(code, chunk));
     writeFileSync(
       path.join(dir, chunk.fileName),
-      isMapped ? hinted : hinted.replaceAll(/^(\/\/# sourceMappingURL=.*|\t+)/gm, ''),
+      isMapped ? hinted : hinted.replaceAll(/^\/\/# sourceMappingURL=.*/gm, ''),
     );
     if (isMapped) writeFileSync(path.join(dir, `${chunk.fileName}.map`), reducedMap(chunk));
   }
