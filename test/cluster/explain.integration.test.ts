@@ -1,6 +1,7 @@
 /** The stories that `dtp explain` tells of real processes: under each protocol what must come before what, and why one is aborted. */
 import { beforeAll, describe, expect, it } from 'vitest';
-import { connect, type CommitProtocol, type Database, type Story, type TraceEvent, type Transaction } from '../../client/index.ts';
+import { connect, type CommitProtocol, type Database, type Story, type Transaction } from '../../client/index.ts';
+import { all, coordinatorOf, expectBefore, expectCommitOrder } from '../unit/commit/story-order.ts';
 import { eventually, untilWhole, useClusters } from './harness.ts';
 import type { TestCluster } from './harness.ts';
 
@@ -44,40 +45,11 @@ async function storyOfWrite(protocol: CommitProtocol): Promise<{ name: string; s
   });
 }
 
-type Pattern = Partial<TraceEvent>;
-const matches = (event: TraceEvent, pattern: Pattern): boolean => Object.entries(pattern).every(([field, value]) => event[field as keyof TraceEvent] === value);
-const all = ({ events }: Story, pattern: Pattern): number[] => events.flatMap((event, i) => (matches(event, pattern) ? [i] : []));
-
-/** Whatever matches the first comes before whatever matches the second; there are as many of each as said. */
-function expectBefore(story: Story, [first, firsts]: [Pattern, number], [second, seconds]: [Pattern, number]): void {
-  const [before, after] = [all(story, first), all(story, second)];
-  expect([first, before.length, second, after.length]).toEqual([first, firsts, second, seconds]);
-  expect(Math.max(...before), JSON.stringify([first, second])).toBeLessThan(Math.min(...after));
-}
-
 describe('a committed write', () => {
-  const coordinatorOf = (name: string): string => name.split(':')[0] as string;
-
-  it.each<CommitProtocol>(['dtp', '2pc', 'o2pc', '3pc'])('under %s: asked, prepared, voted when it was durable, decided, answered, applied', async (protocol) => {
+  // DTP chooses its path by measured delays, so test/unit/commit/fast-path-story.test.ts checks its order in virtual time.
+  it.each<CommitProtocol>(['2pc', 'o2pc', '3pc'])('under %s: asked, prepared, voted when it was durable, decided, answered, applied', async (protocol) => {
     const { name, story } = await storyOfWrite(protocol);
-    const node = coordinatorOf(name);
-    expect(story).toMatchObject({ transaction: name, protocol, outcome: 'committed' });
-    expect(story.nodes.map((each) => [each.node, each.silent])).toEqual([['n1', undefined], ['n2', undefined], ['n3', undefined]]);
-    expectBefore(story, [{ what: 'requested', node, protocol }, 1], [{ what: 'sent', message: 'prepare', node }, 3]);
-    for (const other of ['n1', 'n2', 'n3'].filter((each) => each !== node)) {
-      expectBefore(story, [{ what: 'sent', message: 'prepare', peer: other }, 1], [{ what: 'received', message: 'prepare', node: other }, 1]);
-      expectBefore(story, [{ what: 'forced', message: 'vote', vote: 'ok', node: other }, 1], [{ what: 'sent', message: 'vote', vote: 'ok', node: other, peer: node }, 1]);
-      expectBefore(story, [{ what: 'received', message: 'decide', node: other }, 1], [{ what: 'applied', decision: 'commit', node: other }, 1]);
-    }
-    expectBefore(story, [{ what: 'decided', decision: 'commit', node }, 1], [{ what: 'sent', message: 'decide', node }, 3]);
-    expectBefore(story, [{ what: 'decided' }, 1], [{ what: 'answered', answer: 'committed' }, 1]);
-  });
-
-  it('dtp: all three votes are on disk and heard before it is decided, on them alone', async () => {
-    const { story } = await storyOfWrite('dtp');
-    expectBefore(story, [{ what: 'forced', message: 'vote' }, 3], [{ what: 'decided', fast: true }, 1]);
-    expectBefore(story, [{ what: 'received', message: 'vote' }, 2], [{ what: 'decided' }, 1]);
-    expect(all(story, { message: 'accept' })).toEqual([]);
+    expectCommitOrder(story, name, protocol);
   });
 
   it('2pc: the coordinator forces its decision before any decide, and answers when a majority has forced the outcome', async () => {
