@@ -1,5 +1,5 @@
 /** Asks a schema whether it declares a field of one row, by its shape or by validating changed copies of the row. */
-import { shapeAt, type Shape } from '../formats/declared-fields.ts';
+import { shapeAt, type Shape, type UndeclaredField } from '../formats/declared-fields.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
 import { setField, valueAt, type FieldPath } from './field-paths.ts';
 import { isPlainObject } from './indexes.ts';
@@ -21,13 +21,11 @@ export function declaresField(shape: Shape, row: unknown, path: readonly unknown
   return variants.length > 0 && variants.every(({ fields = {} }) => Object.hasOwn(fields, path.at(-1) as string));
 }
 
-/** Whether `other` may declare this field of `row`, in an object for which it has other fields than `own`. */
-export function mayAddField(other: Shape, own: Shape, row: unknown, path: readonly unknown[]): boolean {
-  const namesIn = (shape: Shape): string => JSON.stringify(shape.map(({ fields = {} }) => Object.keys(fields)));
-  const theirs = variantsAround(other, row, path);
-  if (theirs.some(({ unknown }) => unknown !== undefined)) return true;
-  const isNamed = theirs.some(({ fields = {} }) => Object.hasOwn(fields, path.at(-1) as string));
-  return isNamed && namesIn(theirs) !== namesIn(variantsAround(own, row, path));
+/** Whether a variant that `row` can be of declares the field by its name, or has no description. */
+export function mayDeclareField(shape: Shape, row: unknown, path: readonly unknown[]): boolean {
+  return variantsAround(shape, row, path).some(
+    ({ unknown, fields = {} }) => unknown !== undefined || Object.hasOwn(fields, path.at(-1) as string),
+  );
 }
 
 /** No schema that declares a field accepts this value for it, unless it accepts anything. */
@@ -56,14 +54,16 @@ export function provesDeclared(validator: Validator, row: unknown, path: FieldPa
   return !takesCopy(validator, row, path, madeUpBeside(path)) && takesCopy(validator, row, path, path);
 }
 
-/** Whether the object around the field takes its value under any name, although it is no record: some of its names matter. */
-export function isCaught(validator: Validator, row: unknown, path: FieldPath): boolean {
-  if (!takesCopy(validator, row, path, madeUpBeside(path))) return false;
-  const renamed = decodeValue(encodeValue(row));
-  const object = valueAt(renamed, path.slice(0, -1)) as object;
-  for (const [i, [name, value]] of Object.entries(object).entries()) {
-    Reflect.deleteProperty(object, name);
-    setField(object, `made-up ${i}`, value);
-  }
-  return validator.stripAndRead(renamed) === undefined;
+/** Each probe validates the whole row, so further fields count as unproved. */
+const probesMax = 100;
+
+/** The first of these fields of `row` that the schema does not provably declare. */
+export function firstUnproved(
+  validator: Validator,
+  row: unknown,
+  fields: readonly UndeclaredField[],
+): FieldPath | undefined {
+  return fields
+    .filter(({ path }) => !declaresField(validator.declared.shape, row, path))
+    .find(({ kind, path }, i) => kind === 'loose' || i >= probesMax || !provesDeclared(validator, row, path))?.path;
 }

@@ -47,7 +47,7 @@ export function omissionOf(key: Key, before: Uint8Array, after: Uint8Array): Omi
         fields.filter(({ kind }) => kind === 'stripped'),
       ),
       fields,
-      passed: omitted.filter(({ kind, mayPass }) => mayPass === true && kind !== 'unknown'),
+      passed: omitted.filter(({ kind }) => kind === 'loose' || kind === 'partly'),
     };
   }
   const dropped = new Set(droppedFields(stored, output.value).map(pathText));

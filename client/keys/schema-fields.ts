@@ -17,6 +17,12 @@ interface Outer {
   readonly level: number;
 }
 
+interface Walk {
+  parts: number;
+  /** Which fields a union declares for a row depends on checks that the description lacks. */
+  isAmbiguous: boolean;
+}
+
 const vendors = ['zod', 'valibot', 'arktype'];
 const wrappers = 'innerType in out schema left right wrapped pipe structure morphs sequence'.split(' ');
 const unions = ['options', 'branches'];
@@ -36,10 +42,11 @@ const known = new WeakMap<object, DeclaredFields>();
 export function declaredFieldsOf(schema: { readonly '~standard': { readonly vendor: string } }): DeclaredFields {
   let declared = known.get(schema);
   if (declared !== undefined) return declared;
-  const shape = vendors.includes(schema['~standard'].vendor) ? shapeOf(schema, [], 0, { parts: 0 }) : unreadable;
+  const walk = { parts: 0, isAmbiguous: false };
+  const shape = vendors.includes(schema['~standard'].vendor) ? shapeOf(schema, [], 0, walk) : unreadable;
   const whole = JSON.stringify(shape);
   const text = Buffer.byteLength(whole) > shapeBytesMax ? JSON.stringify([{ unknown: hashOfFields(whole) }]) : whole;
-  const isComplete = text === whole && !text.includes(JSON.stringify(unreadable[0]));
+  const isComplete = text === whole && !walk.isAmbiguous && !text.includes(JSON.stringify(unreadable[0]));
   known.set(schema, (declared = { shape: linked(shape), text, isComplete }));
   return declared;
 }
@@ -53,25 +60,34 @@ const optionsOf = (schema: Parts): Parts[] => unions.flatMap((name) => partsOf(s
 const distinct = (shapes: readonly Shape[]): Shape =>
   [...new Map(shapes.map((each) => [JSON.stringify(each), each])).values()].flat();
 
-function shapeOf(schema: unknown, outer: readonly Outer[], level: number, count: { parts: number }): Shape {
+function shapeOf(schema: unknown, outer: readonly Outer[], level: number, walk: Walk): Shape {
   if (!isPart(schema)) return [];
   const first = outer.find((each) => each.schema === schema);
   if (first !== undefined) return first.level === level ? [] : [{ repeats: level - first.level }];
   const parts = partsOf(schema);
   const lazy = parts['getter'] as (() => unknown) | undefined;
-  if (++count.parts > partsMax || outer.length > depthMax || (lazy?.length ?? 0) > 0) return unreadable;
+  if (++walk.parts > partsMax || outer.length > depthMax || (lazy?.length ?? 0) > 0) return unreadable;
   const shapesOf = (inner: readonly unknown[], at: number): Shape[] =>
-    inner.map((each) => shapeOf(each, [...outer, { schema, level }], at, count));
+    inner.map((each) => shapeOf(each, [...outer, { schema, level }], at, walk));
   const [wrapped, elements] = [wrappers.flatMap((name) => parts[name]), collections.flatMap((name) => parts[name])];
   // In zod 3, `type` has the schema inside an array or a brand.
   (parts['typeName'] === 'ZodArray' ? elements : wrapped).push(parts['type']);
   wrapped.push(lazy?.(), schema['kind'] === 'alias' ? schema['resolution'] : undefined);
   const own = variantOf(schema, elements.filter(isPart), (inner) => distinct(shapesOf(inner, level + 1)));
   // Equal variants of a union stay apart, or adding a field to one of them might not change the text.
-  const options = optionsOf(schema);
+  const options = shapesOf(optionsOf(schema), level).flat();
+  walk.isAmbiguous ||= options.some((a, i) => options.slice(0, i).some((b) => areConfusable(a, b)));
   const isInUnion = outer.some((each) => each.level === level && optionsOf(each.schema as Parts).length > 1);
   const variants = isInUnion ? own.map((each) => ({ ...each, ...literalsOf(parts) })) : own;
-  return distinct([variants, shapesOf(options, level).flat(), ...shapesOf(wrapped, level)]);
+  return distinct([variants, options, ...shapesOf(wrapped, level)]);
+}
+
+/** Whether two variants declare different fields, and no literal tells them apart. */
+function areConfusable(a: Variant, b: Variant): boolean {
+  const excludes = ([name, values]: [string, unknown]): boolean =>
+    Object.hasOwn(b.literals ?? {}, name) &&
+    !(b.literals?.[name] as unknown[]).some((each) => (values as unknown[]).includes(each));
+  return !Object.entries(a.literals ?? {}).some(excludes) && JSON.stringify(a) !== JSON.stringify(b);
 }
 
 function variantOf(

@@ -32,7 +32,10 @@ export function withUnknownFields(
   }
 }
 
-export const keptFieldWarning = (key: Key, path: FieldPath): string =>
+export const unclearFieldError = (key: Key, stored: Uint8Array, path: FieldPath): DtpError =>
+  new ReplacedRow(key, stored).unclear(path);
+
+const keptFieldWarning = (key: Key, path: FieldPath): string =>
   `A write of ${inspect(key)} keeps the field ${pathText(path)} of a newer row, because no schema says whether this ` +
   'program knows that field. To clear a field, set it to undefined.';
 
@@ -95,6 +98,10 @@ class ReplacedRow {
     throw this.#cannotPutBack(paths[0] as FieldPath, 'the schema is strict');
   }
 
+  unclear(path: FieldPath): DtpError {
+    return this.#cannotPutBack(path, 'no schema says whether this write means to delete it');
+  }
+
   /** `omitted` has those of the `unknown` fields that the program sees. */
   #putBack(
     bytes: Uint8Array,
@@ -133,7 +140,7 @@ class ReplacedRow {
     const parent = path.slice(0, -1);
     const names = (): string[] => Object.keys(valueAt(visible, parent) as object);
     if (cached(this.#hasDeclaredField, parent, () => names().some((name) => this.#declares([...parent, name])))) return;
-    if (parent.length > 0) throw this.#cannotPutBack(path, 'no schema says whether this write means to delete it');
+    if (parent.length > 0) throw this.unclear(path);
     warn(keptFieldWarning(this.#key, path));
   }
 

@@ -3,6 +3,7 @@ import { spaceIdOfIndex } from '../../client/formats/tenant-keys.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { limits } from '../../client/wire/limits.ts';
+import { key as isKey } from '../../client/wire/messages/field-types.ts';
 import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import { noPackedRows, summaryOf, unpackRows } from '../../client/wire/messages/packed-rows.ts';
@@ -177,7 +178,7 @@ export class ClientRanges {
 
   onWatch(client: Client & { readonly reads: AdmittedReads }, message: Watch): void {
     const [, request, deadlineMs, epoch, from, to, first, end, wantedSince, resume, flags, timeline] = message;
-    const { scans, watches, nowMs, pageRowsMax: limit } = this.#options;
+    const { topology, scans, watches, nowMs, pageRowsMax: limit } = this.#options;
     const failed: ScanFailed = (code, why) => client.send([Tag.failed, request, code, why]);
     const since = this.#versionOf(wantedSince, flags);
     const rejection = this.#rejection(epoch, timeline, since);
@@ -200,9 +201,15 @@ export class ClientRanges {
     const at = namesOf(message)['upTo'] as Version;
     // A continuous backup or a comparison must not wait, and deletions of absent keys do it no harm.
     if (Number.isSafeInteger(at) && at > since) {
-      const wanted = { range, at, since, resume, limit, withValues, isReverse: false, isNewest: false };
+      const { keys } = namesOf(message);
+      // The user's rights were checked for the range.
+      const isInRange = (key: unknown): key is Key =>
+        isKey(key) && contains(range, key as Key, topology.partitionOf(key as Key));
+      const only = Array.isArray(keys) && keys.length <= limits.transactionKeysMax ? keys.filter(isInRange) : [];
+      const scanned = only.length === 0 ? range : rangeOfKeys(only, topology.partitionOf);
+      const wanted = { range: scanned, at, since, resume, limit, withValues, isReverse: false, isNewest: false };
       const read = (): void => scans.read({ ...wanted, deadlineAtMs, done: (page) => done(page), failed });
-      return scans.verify(at, range, deadlineAtMs, () => admit(read, failed), failed);
+      return scans.verify(at, scanned, deadlineAtMs, () => admit(read, failed), failed);
     }
     const hint = (hints: unknown): void => done({ rows: noPackedRows, upTo: since, next: resume }, { hints });
     const hinted = (flags & RangeFlag.hints) === 0 ? undefined : hint;

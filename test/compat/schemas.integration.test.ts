@@ -1,7 +1,9 @@
-/** A released client beside a space with a version. */
+/** Schemas beside released clients and nodes. */
 import { expect, it } from 'vitest';
+import { z } from 'zod';
 import { SimulatedCluster } from '../../bench/runner/simulated.ts';
 import { connect, space } from '../../client/index.ts';
+import { warningsOf } from '../unit/schemas/programs.ts';
 import { fifthRelease, load, released } from './released.ts';
 
 it('a client of 0.5.0 gets errors that it knows, and cannot take the unique value of a newer row', async () => {
@@ -30,4 +32,22 @@ it('a client of 0.5.0 gets errors that it knows, and cannot take the unique valu
   await world.runFor(1_500);
   expect(await codeOf(oldDb.delete(['user', 1]))).toBe('change-refused');
   expect(await codeOf(oldDb.count(oldUser.by.email.equals('bob')))).toBe('index-not-built');
+}, 600_000);
+
+it('on nodes of 0.5.0, only a write that erases a field warns, also if that was added a moment before', async () => {
+  const directory = await released(fifthRelease);
+  const old = { ...(await load(directory, 'node/config.js')), ...(await load(directory, 'node/node.js')) };
+  const cluster = new SimulatedCluster(['n1', 'n2', 'n3'], { seed: 'fields', settings: { partitions: 16 } });
+  const { world } = cluster;
+  await cluster.start(3_000, () => old);
+  const db = await world.settle(cluster.connect('c1', {}, connect));
+  const [warnings, ticket] = [warningsOf(db), space('ticket', z.object({}))];
+  const write = async () => {
+    await Promise.all(Array.from({ length: 60 }, (_, i) => db.set(ticket(i % 20), {})));
+    await db.set(['ticket', 1], { rare: 1 });
+    await db.set(ticket(1), {});
+    await db.close();
+  };
+  await world.settle(write());
+  expect(warnings).toEqual([expect.stringContaining('declare: rare.')]);
 }, 600_000);

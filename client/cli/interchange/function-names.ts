@@ -120,8 +120,9 @@ export class IncomingFunctions {
       const record = await recordForTools(routerOf(db), name);
       if (record && this.#merged(name, record) && record.version === 0 && record.isTenant !== true)
         unrecorded.push(name);
-      const space = mayBeForeign ? this.#definitions?.spaces.get(name) : undefined;
-      if (space) warnOfForeignRows(routerOf(db), space, [...lists].join(' ').split(' ').map(versionOf));
+      const space = this.#definitions?.spaces.get(name) ?? { name };
+      if (mayBeForeign)
+        warnOfForeignRows(routerOf(db), space, record ?? noSpaceRecord, [...lists].join(' ').split(' '));
     }
     for (const name of isDryRun ? [] : unrecorded)
       await changeRecord(routerOf(db), name, (now) => this.#merged(name, now), { onlyNewFunctions: true });

@@ -100,6 +100,8 @@ export function runImport(
     for (const warning of warnings) terminal.note(json ? JSON.stringify({ warning }) : escapeControls(warning));
     const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
     const loaded = options.bulk === true ? await importInBulk(cluster, content, { dryRun, show, onNote }) : null;
+    // A bulk load has recorded the functions itself, so this only warns.
+    if (loaded !== null) await content.functions.admit(db, true);
     const { missing, different, same, expired, overtaken } =
       loaded ??
       (await write(db, cluster, content, options, show, bypassed, defined).finally(() =>

@@ -12,7 +12,7 @@ import type { Value } from '../../wire/messages/transaction.ts';
 import { keepExpiry } from '../calls/expiry.ts';
 import type { Handle } from '../handle.ts';
 import { admit, admitAgain, knownAdmission } from './admission.ts';
-import { checkCommitted, checkWrite } from './write-warnings.ts';
+import { checkCommitted, checkWrite, warnOfUnchecked } from './write-warnings.ts';
 import { writerOf, type Admission, type SpaceWriter } from './writer.ts';
 
 type Operation = 'expire' | 'replace';
@@ -126,6 +126,12 @@ class SpaceWrite extends WriteCall {
     if (this.#isUnchecked && 'version' in written)
       checkCommitted(this.router, this.#writer, { key: this.#key, value: this.#value as Uint8Array }, written.version);
     super.succeed(written);
+  }
+
+  protected override fail(error: unknown): void {
+    if (this.#isUnchecked && (error as DtpError | undefined)?.code === 'outcome-unknown')
+      warnOfUnchecked(this.router, this.#key);
+    super.fail(error);
   }
 
   override commitFails(error: DtpError): void {

@@ -3,20 +3,20 @@
  * index of a space without a version in force. No write waits for these checks.
  */
 import type { Router } from '../../connection/routing.ts';
+import type { UndeclaredField } from '../../formats/declared-fields.ts';
 import { inspect } from '../../inspect.ts';
-import type { FieldPath } from '../../keys/field-paths.ts';
-import { encodeKey, type Key } from '../../keys/keys.ts';
+import { fieldNameOf, type FieldPath } from '../../keys/field-paths.ts';
+import { firstUnproved } from '../../keys/field-probes.ts';
+import type { Key } from '../../keys/keys.ts';
 import { omissionOf } from '../../keys/omitted-fields.ts';
+import type { Validator } from '../../keys/schema.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { convertedOf } from '../../keys/stored.ts';
 import { warnOfMissingIndex } from '../../ranges/index-warnings.ts';
-import { UntracedPage, type Ask } from '../../ranges/page-call.ts';
-import { readOne, type Stored } from '../../ranges/point-read.ts';
 import type { Attempt } from '../../transaction/attempt.ts';
 import { GetCall } from '../../transaction/single.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Value, Version } from '../../wire/messages/transaction.ts';
-import { withoutExpiry } from '../../wire/values/expiry.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
 import { builtIndexes } from './built-indexes.ts';
 import { ReplacedRows, type BlindWrite } from './replaced-rows.ts';
@@ -26,12 +26,11 @@ const intervalMs = 1_000;
 /** These writes of a handle are checked too, so that a short script gets its warning. */
 const earlyChecks: ReadonlySet<number> = new Set([1, 2, 3, 4, 8, 16, 32]);
 
-/** Up to this rate and burst, a row is read before its blind write. That needs no history, and warns before the program can exit. */
-const sampleIntervalMs = 20;
-const sampleBurst = 200;
+/** A handle also reads the rows before its first writes, so that a script gets its warning even if it exits without `db.close`. */
+const sampledWrites = 32;
 
 /** The application has not made this call, so it is not traced. */
-class SampleRead extends GetCall<Stored> {
+class SampleRead extends GetCall<Value> {
   protected override get traceSubject(): null {
     return null;
   }
@@ -46,54 +45,61 @@ export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value:
   const count = ++writer.writes;
   if (value !== null) warnOfErasedFields(router, key, value, space.indexes.length === 0 ? seen : null);
   const claim = space.versioning === undefined ? 0 : writer.admissionOf(space).admission?.claim;
-  // The maintenance of indexes reads every row, and a number has no fields.
-  const needsSample =
+  // The maintenance of indexes reads every row.
+  const needsRow =
     value !== null &&
     seen === null &&
     space.indexes.length === 0 &&
     space.stripped?.isExhausted === false &&
     writer.mayReadRows &&
-    space.validator?.range === undefined;
-  if ((claim !== 0 && !needsSample) || space.beforeWrite !== undefined || space.isOfGateway === true) return false;
+    hasFields(space);
+  if ((claim !== 0 && !needsRow) || space.beforeWrite !== undefined || space.isOfGateway === true) return false;
   const nowMs = router.nowMs();
-  const isWithinRate = writer.samplesPaidAtMs < nowMs + sampleBurst * sampleIntervalMs;
-  if (needsSample && isWithinRate) {
-    writer.samplesPaidAtMs = Math.max(writer.samplesPaidAtMs, nowMs) + sampleIntervalMs;
-    void sampleRow(router, writer, key, value);
-  }
+  if (needsRow && count <= sampledWrites) void sampleRow(router, key, value);
   if (claim === 0 && (nowMs >= writer.checkedAtMs + intervalMs || earlyChecks.has(count))) {
     writer.checkedAtMs = nowMs;
     checkIndexes(router, space, key).catch(ignore);
   }
-  return needsSample && !isWithinRate && hasFields(space);
+  return needsRow;
 }
 
 function hasFields({ validator }: SpaceDefinition): boolean {
   try {
     return validator?.declared.shape.length !== 0;
   } catch {
-    // A lazy part of the schema has thrown, so `erasedFields` would find nothing.
-    return false;
+    // A lazy part of the schema has thrown, which `erasedFields` reports.
+    return true;
   }
 }
 
 export function checkCommitted(router: Router, writer: SpaceWriter, write: BlindWrite, version: Version): void {
-  const { name } = spaceOf(write.key) as SpaceDefinition;
   writer.replacedRows ??= new ReplacedRows(router, {
     found: ({ key, value }, before) => warnOfErasedFields(router, key, value, before),
-    failed(error) {
-      noteRefusal(writer, error);
-      if (!writer.mayReadRows) return;
-      // The message of a call says that nothing was written, which is not true of these writes.
-      const reason = error instanceof DtpError ? `A read failed with ${error.code}.` : (error as Error).message;
-      writer.warnOnce(
-        'unchecked',
-        `Some writes to space ${inspect(name)} were not checked for erased fields. ${reason} ` +
-          'Give the space a version, so that writes keep the fields that its schema does not declare.',
-      );
-    },
+    failed: (error) => readFailed(router, write.key, error),
   });
   if (writer.mayReadRows) writer.replacedRows.add(write, version);
+}
+
+export function warnOfUnchecked(router: Router, key: Key, reason = 'The version of a commit is unknown.'): void {
+  const space = spaceOf(key) as SpaceDefinition;
+  writerOf(router, space).warnOnce(
+    'unchecked',
+    `Some writes to space ${inspect(space.name)} are not checked for erased fields. ${reason} ` +
+      'Give the space a version, so that writes keep the fields that its schema does not declare.',
+  );
+}
+
+const isRefusal = (error: unknown): boolean => error instanceof DtpError && error.code === 'not-allowed';
+
+function readFailed(router: Router, key: Key, error: unknown): void {
+  // Each refusal is an entry in the audit log.
+  if (isRefusal(error)) writerOf(router, spaceOf(key) as SpaceDefinition).mayReadRows = false;
+  // The message of a call says that nothing was written, which is not true of these writes.
+  warnOfUnchecked(
+    router,
+    key,
+    error instanceof DtpError ? `A read failed with ${error.code}.` : (error as Error).message,
+  );
 }
 
 const uncheckedWrites = new WeakMap<object, BlindWrite[]>();
@@ -107,29 +113,46 @@ export function checkAfterCommit(
   if (writes.push(write) > 1) return;
   uncheckedWrites.set(attempt, writes);
   attempt.afterOutcome((outcome) => {
-    if (outcome.kind !== 'committed' || outcome.version === undefined) return;
+    if (outcome.kind === 'retry' || outcome.kind === 'failed') return;
+    const version = outcome.kind === 'committed' ? outcome.version : undefined;
     for (const each of writes)
-      checkCommitted(router, writerOf(router, spaceOf(each.key) as SpaceDefinition), each, outcome.version);
+      if (version === undefined) warnOfUnchecked(router, each.key);
+      else checkCommitted(router, writerOf(router, spaceOf(each.key) as SpaceDefinition), each, version);
   });
 }
 
-/** Each refusal is an entry in the audit log. */
-function noteRefusal(writer: SpaceWriter, error: unknown): void {
-  if (error instanceof DtpError && error.code === 'not-allowed') writer.mayReadRows = false;
-}
-
-/** A newer row keeps its fields, and the option `migrate` removes fields on purpose. */
-function erasedFields(key: Key, before: Value, value: Uint8Array): FieldPath[] {
+/** Those that the schema strips. A newer row keeps its fields, and the option `migrate` removes fields on purpose. */
+function erasedFields(router: Router, key: Key, before: Value, value: Uint8Array): FieldPath[] {
   if (before === null || schemaVersionOf(before).version > 1) return [];
   const validator = spaceOf(key)?.validator;
   try {
     if (validator?.hasMigrate === true && validator.needsMigrate(convertedOf(key, before))) return [];
-    const fields = omissionOf(key, before, value)?.fields ?? [];
+    const omission = omissionOf(key, before, value);
+    if (omission === undefined) return [];
+    const { stored, fields, passed } = omission;
+    warnUnlessDeclared(router, key, stored, [...passed, ...fields.filter(({ kind }) => kind !== 'stripped')]);
     return fields.filter(({ kind }) => kind === 'stripped').map(({ path }) => path);
   } catch {
     // This runs lazy parts of the schema that the write does not need, and a warning must not make it fail.
+    warnOfUnchecked(router, key, 'The schema or a replaced row could not be read.');
     return [];
   }
+}
+
+/** For erased fields of `row` that the program may have deleted on purpose. Their names can be data, so it warns only once. */
+export function warnUnlessDeclared(router: Router, key: Key, row: unknown, erased: readonly UndeclaredField[]): void {
+  const space = spaceOf(key) as SpaceDefinition;
+  const writer = writerOf(router, space);
+  const lost = writer.hasWarned('unproved field')
+    ? undefined
+    : firstUnproved(space.validator as Validator, row, erased);
+  if (lost === undefined) return;
+  writer.warnOnce(
+    'unproved field',
+    `A write of ${inspect(key)} erases the stored field ${fieldNameOf(lost)}, which the schema of space ${inspect(space.name)} ` +
+      'is not known to declare. Other fields may be erased without a further warning. If another program has added the field, ' +
+      'give the space a higher version there. To clear a field without this warning, declare it or set it to undefined.',
+  );
 }
 
 /** Without `before`, the replaced row, it knows only the rows that have been read. */
@@ -137,7 +160,7 @@ export function warnOfErasedFields(router: Router, key: Key, value: Uint8Array, 
   const space = spaceOf(key) as SpaceDefinition;
   const { stripped } = space;
   if (stripped === undefined || stripped.isExhausted) return;
-  const fields = stripped.erasedBy(key, value, erasedFields(key, before, value));
+  const fields = stripped.erasedBy(key, value, erasedFields(router, key, before, value));
   if (fields === undefined) return;
   const advice =
     'Give each change of the schema a higher version. Then older programs keep new fields, and migrations can rename old ones.';
@@ -148,20 +171,12 @@ export function warnOfErasedFields(router: Router, key: Key, value: Uint8Array, 
   );
 }
 
-/** The read starts before the blind write is sent. If the write overtakes it, the history has the row. */
-async function replacedBy(router: Router, key: Key, written: Uint8Array): Promise<Value> {
-  const found = await new SampleRead(router, key, {}, (version, value) => ({ version, value })).begin();
-  if (found.value === null || Buffer.compare(withoutExpiry(found.value), withoutExpiry(written)) !== 0)
-    return found.value;
-  const ask: Ask = (question) => new UntracedPage(router, question, {}).begin();
-  return (await readOne(router, ask, encodeKey(key), { at: found.version - 1, line: null })).value;
-}
-
-async function sampleRow(router: Router, writer: SpaceWriter, key: Key, value: Uint8Array): Promise<void> {
+/** Another write can come between this read and the write, so it does not replace the check after the commit. */
+async function sampleRow(router: Router, key: Key, value: Uint8Array): Promise<void> {
   try {
-    warnOfErasedFields(router, key, value, await replacedBy(router, key, value));
+    warnOfErasedFields(router, key, value, await new SampleRead(router, key, {}, (_, stored) => stored).begin());
   } catch (error) {
-    noteRefusal(writer, error);
+    if (isRefusal(error)) readFailed(router, key, error);
   }
 }
 

@@ -49,7 +49,6 @@ export class SpaceWriter {
   askedAtMs = -Infinity;
   /** For write-warnings.ts. */
   checkedAtMs = -Infinity;
-  samplesPaidAtMs = -Infinity;
   replacedRows: ReplacedRows | undefined;
   isCheckingIndexes = false;
   mayReadRows = true;
@@ -70,6 +69,10 @@ export class SpaceWriter {
     let state = this.#admissions.get(space);
     if (state === undefined) this.#admissions.set(space, (state = { admission: undefined, admitting: undefined }));
     return state;
+  }
+
+  hasWarned(subject: string): boolean {
+    return this.#warned.has(subject);
   }
 
   warnOnce(subject: string, message: string): void {

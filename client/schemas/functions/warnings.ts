@@ -1,12 +1,12 @@
 /** Warns where two conversions could get mixed, but a refusal would also stop correct programs. */
 import type { Router } from '../../connection/routing.ts';
-import { noSpaceRecord } from '../../formats/space-record.ts';
+import { noSpaceRecord, type SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { tokenOf } from '../../keys/identity/scopes.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import { oldestRowOf } from '../compatibility.ts';
 import { identityOf } from './identity.ts';
-import { mayWrite, nameOf, openFunctions } from './recorded.ts';
+import { functionNamed, isSameName, mayWrite, nameOf, openFunctions } from './recorded.ts';
 import { lastStored } from '../records.ts';
 
 /** What a handle has done with the functions of a space. */
@@ -20,14 +20,14 @@ interface Use {
 
 const uses = new WeakMap<Router, Map<string, Use>>();
 
-export function useOf(router: Router, { name }: SpaceDefinition): Use {
+export function useOf(router: Router, { name }: Pick<SpaceDefinition, 'name'>): Use {
   const spaces = uses.get(router) ?? new Map<string, Use>();
   const use = spaces.get(name) ?? { usedEarly: new Set(), oldestRowRead: Infinity, warned: new Set() };
   uses.set(router, spaces.set(name, use));
   return use;
 }
 
-function warnOnce(router: Router, space: SpaceDefinition, version: number, text: string): void {
+function warnOnce(router: Router, space: Pick<SpaceDefinition, 'name'>, version: number, text: string): void {
   const { warned } = useOf(router, space);
   if (!warned.has(version))
     router.environment.warn?.(`The function for version ${version} of space ${inspect(space.name)} ${text}`);
@@ -63,17 +63,36 @@ export function warnOfUnprovenFunctions(router: Router, space: SpaceDefinition, 
       );
 }
 
-/** For rows that a file or a backup has in converted form. Equal names say nothing about the hidden parts. */
-export function warnOfForeignRows(router: Router, space: SpaceDefinition, versions: readonly number[]): void {
-  for (const { version, convert } of space.versioning?.conversions ?? []) {
-    const { hidden } = identityOf(convert);
-    if (hidden.length === 0 || !versions.includes(version)) continue;
+/** Only the name of a function whose hashes leave something out has a dot. Recorded hashes tell whether that can change a result. */
+function hidesNothing(name: string, { functions = [] }: SpaceRecord): boolean {
+  return (
+    !name.includes('.') ||
+    functions.some(
+      (each) => isSameName(each.name, name) && each.hashes !== undefined && each.hashes.token === undefined,
+    )
+  );
+}
+
+/** For rows that a file or a backup has in converted form. Equal `names` say nothing about the hidden parts. */
+export function warnOfForeignRows(
+  router: Router,
+  space: Pick<SpaceDefinition, 'name' | 'versioning'>,
+  record: SpaceRecord,
+  names: readonly string[],
+): void {
+  for (const name of names) {
+    const { version } = functionNamed(name);
+    const convert = space.versioning?.conversions.find((each) => each.version === version)?.convert;
+    const hidden = convert && identityOf(convert).hidden;
+    if (hidden === undefined ? hidesNothing(name, record) : hidden.length === 0) continue;
+    const parts = 'parts that cannot be compared with those of another database';
+    const problem =
+      hidden === undefined ? `may have ${parts}, which --definitions names` : `has ${parts}: ${hidden.join(', ')}`;
     warnOnce(
       router,
       space,
       version,
-      `has parts that cannot be compared with those of another database: ${hidden.join(', ')}. ` +
-        'If one converted these rows, they are right only if it had the same parts.',
+      `${problem}. If one converted these rows, they are right only if it had the same parts.`,
     );
   }
 }

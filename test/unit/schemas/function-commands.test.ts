@@ -106,3 +106,21 @@ it.each(['jsonl', 'backup'])('warns of a hidden part in the function that conver
   expect(await target.defined(...load)).toMatchObject({ code: 0 });
   expect(warn.mock.calls.join()).toMatch(/another database: Capped\.parse\./);
 });
+
+it.each([
+  ['jsonl', [], true],
+  ['jsonl', ['--bulk'], true],
+  ['backup', ['--prefix', '[]', '--other-cluster'], true],
+  ['jsonl', [], false],
+])('without definitions, loading a %s with %j warns if a part is hidden (%s)', async (format, flags, isHidden) => {
+  const code = `const Price = z.number();
+    export const price = space('price', { version: 2, migrations: { 2: (n) => ${isHidden ? 'Price.parse(n)' : 'n'} * 100 } });`;
+  const [source, target] = [await project(code), await project(code)];
+  const file = source.file(`rows.${format}`);
+  await source.db.set(source.app.price(1), 29);
+  await source.dtp(format === 'backup' ? 'backup' : 'export', file);
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  expect(await target.dtp(format === 'backup' ? 'restore-keys' : 'import', file, ...flags)).toMatchObject({ code: 0 });
+  expect(warn.mock.calls.join().includes('may have parts that cannot be compared')).toBe(isHidden);
+});

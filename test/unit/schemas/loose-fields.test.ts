@@ -91,23 +91,34 @@ it.each([1, 17_000])('another version of the library is the same schema, with a 
   }),
 );
 
-it('an unreadable schema deletes declared fields and the keys of a record without a warning', () =>
+it.each([
+  ['tags.red', { tags: {} }],
+  ['box.b', { tags: { red: 1 } }],
+])('an unreadable schema deletes declared fields silently, and warns of %s', (name, rest) =>
   run(async ({ db }) => {
-    const [warnings, key] = [warningsOf(db), keyOf(unreadable(flat({ tags: z.record(z.string(), z.number()) })))];
-    await db.set(key, { kind: 'y', a: 'a', tags: { red: 1 } });
-    await db.set(key, { kind: 'y', tags: {} });
-    expect([await db.get(key), warnings]).toEqual([{ kind: 'y', tags: {} }, []]);
-  }));
+    const schema = flat({ tags: z.record(z.string(), z.number()), box: z.looseObject({ a: text }).optional() });
+    const [warnings, key] = [warningsOf(db), keyOf(unreadable(schema))];
+    const row = { kind: 'y', tags: { red: 1 }, box: name === 'box.b' ? { b: 'b' } : {} };
+    for (const each of [{ ...row, a: 'a' }, row]) await db.set(key, each);
+    expect(warnings).toEqual([]);
+    await db.set(key, { kind: 'y', ...rest });
+    expect([await db.get(key), warnings]).toEqual([
+      { kind: 'y', ...rest },
+      [expect.stringContaining(`field ${name},`)],
+    ]);
+  }),
+);
 
 const tagged = (variants, object = z.looseObject, tag = z.literal) =>
   z.union(Object.entries(variants).map(([kind, fields]) => object({ kind: tag(kind), ...fields })));
-const untagged = (variants) => tagged(variants, z.looseObject, (kind) => z.string().startsWith(kind));
+const untagged = (variants, object = z.looseObject) => tagged(variants, object, (kind) => z.string().startsWith(kind));
 
 it.each([
   ['loose variants', tagged, {}],
   ['stripping variants', (variants) => tagged(variants, z.object), {}],
   ['variants with enums', (variants) => tagged(variants, z.looseObject, (kind) => z.enum([kind, `${kind}2`])), {}],
   ['variants without literals', untagged, { c: text }],
+  ['stripping variants with one description', (variants) => untagged(variants, z.object), {}],
 ])('keeps a field that moves between %s while they swap places', (_, unionOf, x) =>
   run(async ({ db }) => {
     const [older, newer] = [keyOf(unionOf({ x: { ...x, b: text }, y: {} })), keyOf(unionOf({ y: { b: text }, x }))];
@@ -127,30 +138,84 @@ it('deletes a declared field of any type after a variant was inserted', () =>
   }));
 
 it.each([
-  [1, 'erases the stored field b', undefined],
-  [2, 'keeps the field b', 'b'],
-])('over version %i, an unreadable catch-all schema warns that it %s', (version, warning, b) =>
+  ['keeps', { other: text }, 'b'],
+  ['erases', {}, undefined],
+])('warns that it %s a field that moves between loose variants with the same names', (verb, more, b) =>
   run(async ({ db }) => {
-    const schemaOf = (more) => unreadable(catchAll({ title: z.string(), ...more }));
-    const [warnings, older] = [warningsOf(db), keyOf(schemaOf())];
-    await db.set(older, { title: 'a' });
-    await db.set(keyOf(schemaOf({ b: text }), version), { title: 'a', b: 'b' });
-    await db.set(older, { title: 'c' });
-    expect([await db.get(older), warnings]).toEqual([{ title: 'c', b }, [expect.stringContaining(warning)]]);
+    const older = keyOf(z.object({ item: untagged({ x: { b: text }, y: {} }) }));
+    const newer = keyOf(z.object({ item: untagged({ y: { b: text }, x: {} }), ...more }));
+    const warnings = warningsOf(db);
+    await db.set(older, { item: { kind: 'y' } });
+    await db.set(newer, { item: { kind: 'y', b: 'b' } });
+    await db.set(older, { item: { kind: 'y' } });
+    expect([(await db.get(newer)).item.b, warnings]).toEqual([b, [expect.stringMatching(`${verb} .* item.b`)]]);
   }),
 );
 
-it('an unreadable record warns that it erases an entry of a newer row', () =>
+it('does not erase the field of another variant from a row that does not fit', () =>
   run(async ({ db }) => {
-    const schemaOf = (more) => unreadable(z.object({ note: text, labels: catchAll({ ...more }) }));
-    const [warnings, older] = [warningsOf(db), keyOf(schemaOf())];
-    await db.set(older, { labels: {} });
-    await db.set(keyOf(schemaOf({ b: text }), 2), { note: 'n', labels: { b: 'b' } });
-    await db.set(older, { labels: { b: 'b' } });
-    expect(warnings).toEqual([]);
-    await db.set(older, { labels: {} });
-    expect(warnings).toEqual([expect.stringContaining('erases the field labels.b')]);
+    const [older, newer] = [{ n: z.number() }, { n: z.string(), b: text }].map((y) =>
+      keyOf(tagged({ x: { b: text }, y }, z.object)),
+    );
+    await db.set(newer, { kind: 'y', n: 'one', b: 'b' });
+    await expect(db.set(older, { kind: 'y', n: 1 })).rejects.toMatchObject(outdated({ path: ['b'] }));
   }));
+
+it.each([{}, { title: z.string() }])('an unreadable schema may not erase an entry of a newer row (%#)', (named) =>
+  run(async ({ db }) => {
+    const schemaOf = (more) => unreadable(z.object({ note: text, labels: catchAll({ ...named, ...more }) }));
+    const [older, labels] = [keyOf(schemaOf({})), { title: 'a', b: 'b' }];
+    await db.set(older, { labels });
+    await db.set(keyOf(schemaOf({ b: text }), 2), { note: 'n', labels });
+    await db.set(older, { labels });
+    await expect(db.set(older, { labels: { title: 'a' } })).rejects.toMatchObject(outdated({ path: ['labels', 'b'] }));
+    expect(await db.get(older)).toEqual({ labels });
+  }),
+);
+
+it.each([
+  ['a loose object', flat({})],
+  ['a catch-all object', catchAll({ kind: z.string() })],
+  ['a loose union', union(z.looseObject)({})],
+  ['an unreadable schema', unreadable(flat({}))],
+  ['an unreadable schema that rejects the row', unreadable(z.object({ kind: z.string(), b: z.never().optional() }))],
+])('without a version, %s warns once of an erased field', (_, schema) =>
+  run(async ({ db, sleep }) => {
+    const warnings = warningsOf(db);
+    for (const id of [1, 2]) {
+      await db.set(['ticket', id], { kind: 'y', b: 'b' });
+      await db.set(space('ticket', schema)(id), { kind: 'y' });
+    }
+    await sleep(200);
+    expect(warnings).toEqual([expect.stringContaining('erases the stored field b,')]);
+  }),
+);
+
+it.each([[[undefined, undefined]], [[1, 1]], [[1, 2]], [[2, 1]]])(
+  'ordinary deletions are silent with the versions %j',
+  (versions) =>
+    run(async ({ db, sleep }) => {
+      const warnings = warningsOf(db);
+      for (const [i, object] of [z.object, z.looseObject].entries()) {
+        const variants = { x: { b: text }, y: { c: text } };
+        const fields = {
+          a: text,
+          tags: z.record(z.string(), z.number()),
+          one: tagged(variants, object),
+          two: untagged(variants, object),
+        };
+        const define = (version) => space(`s${i}`, object({ ...fields, [`v${version}`]: text }), { version })(1);
+        const [[first, second], x, y] = [versions.map(define), { kind: 'x', b: 'b' }, { kind: 'y' }];
+        const row = { tags: {}, one: y, two: y };
+        await db.set(define(versions[0] && 1), row);
+        await db.set(first, { a: 'a', tags: { red: 1 }, one: x, two: x });
+        await db.set(second, row);
+        expect(await db.get([...first])).toEqual(row);
+      }
+      await sleep(200);
+      expect(warnings).toEqual([]);
+    }),
+);
 
 it('an unreadable schema empties a record of objects without a validation for each', () =>
   run(async ({ db }) => {

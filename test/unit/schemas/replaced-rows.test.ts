@@ -1,9 +1,16 @@
-/** A program does not notice the reads that look for erased fields in a space without a version. */
+/** The reads that look for erased fields in a space without a version. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { Peer } from '../../../client/connection/peer.ts';
 import { space } from '../../../client/index.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
+import { asking, UntracedPage } from '../../../client/ranges/page-call.ts';
+import { routerOf } from '../../../client/router-of.ts';
+import { addNames } from '../../../client/wire/messages/fields.ts';
+import { Tag } from '../../../client/wire/messages/messages.ts';
+import { unpackRows } from '../../../client/wire/messages/packed-rows.ts';
+import type { Watch } from '../../../client/wire/messages/range-messages.ts';
 import { run, warningsOf } from './programs.ts';
 
 const tickets = () => space('ticket', z.object({ a: z.string().optional() }));
@@ -36,17 +43,18 @@ it('the reads are not traced', () =>
     expect(operations).toEqual(['transaction']);
   }));
 
-it('a user who may read only a part gets no warning', () =>
+it.each([0, 250])('says once that writes are unchecked if the user may read only %i rows', (readable) =>
   run(
     async ({ cluster, sleep }) => {
       const db = await cluster.connect({ user: 'ann' });
       const [warnings, ticket] = [warningsOf(db), tickets()];
-      await fill(db, (i) => ticket(i < 250 ? 'own' : 'other', i));
+      await fill(db, (i) => ticket(i < readable ? 'own' : 'other', i));
       await sleep(500);
-      expect(warnings).toEqual([]);
+      expect(warnings).toEqual([expect.stringMatching(/not checked .* not-allowed/)]);
     },
     { roles: { clerk: { read: [['ticket', 'own']], write: [['ticket']] } }, users: { ann: ['clerk'] } },
-  ));
+  ),
+);
 
 it('fast writes of values without fields cause no reads', () =>
   run(async ({ db, sleep }) => {
@@ -58,4 +66,76 @@ it('fast writes of values without fields cause no reads', () =>
     await fill(db, page, 'b');
     await sleep(500);
     expect(ask.mock.calls.filter(([, { kind }]) => kind === 'question')).toHaveLength(0);
+  }));
+
+describe.each([
+  ['the space', [['ticket']]],
+  ['two parts', ['a', 'z'].map((part) => ['ticket', part])],
+])('for a user who may read %s', (_, read) => {
+  it.each([1, 2])('names a field that was added just before write %i of a key in a batch', (nth) =>
+    run(
+      async ({ cluster, sleep }) => {
+        const db = await cluster.connect({ user: 'ann' });
+        const [warnings, ticket] = [warningsOf(db), tickets()];
+        await db.set(['ticket', 'z', 2], { deleted: 1 });
+        await fill(db, (i) => ticket('a', i));
+        await db.set(ticket('a', 0), {});
+        await Promise.all(Array.from({ length: 40 }, (_, i) => db.set(ticket('a', i), {})));
+        if (nth === 2) await db.set(ticket('z', 1), {});
+        await Promise.all([db.set(['ticket', 'z', 1], { rare: 1 }), db.delete(['ticket', 'z', 2])]);
+        await Promise.all([1, 2].map((id) => db.set(ticket('z', id), {})));
+        await sleep(500);
+        expect(warnings).toEqual([expect.stringContaining('declare: rare.')]);
+      },
+      { roles: { clerk: { read, write: [['ticket']] } }, users: { ann: ['clerk'] } },
+    ),
+  );
+});
+
+it('names a field that was added between the start of a transaction and its commit', () =>
+  run(async ({ db, sleep }) => {
+    const warnings = warningsOf(db);
+    await db.transaction(async (tx) => {
+      tx.set(tickets()(1), {});
+      await sleep(100);
+      await db.set(['ticket', 1], { rare: 1 });
+    });
+    await sleep(500);
+    expect(warnings).toEqual([expect.stringContaining('declare: rare.')]);
+  }));
+
+it.each([
+  ['set', (db, key) => db.set(key, {})],
+  ['transaction', (db, key) => db.transaction((tx) => tx.set(key, {}))],
+])('says that a %s with an unknown outcome is unchecked', (_, write) =>
+  run(async ({ db, cluster, sleep }) => {
+    const warnings = warningsOf(db);
+    const failure = write(db, tickets()(1)).catch(({ code }) => code);
+    await sleep(0);
+    for (const node of cluster.nodes) cluster.crash(node);
+    expect([await failure, warnings]).toEqual(['outcome-unknown', [expect.stringContaining('not checked')]]);
+  }),
+);
+
+it('many single writes share their reads, also of one key', () =>
+  run(async ({ db, sleep }) => {
+    const ticket = tickets();
+    await fill(db, ticket);
+    await sleep(500);
+    const begin = vi.spyOn(UntracedPage.prototype, 'begin');
+    onTestFinished(() => begin.mockRestore());
+    await Promise.all(Array.from({ length: 200 }, (_, i) => db.set(ticket(i % 50), {})));
+    await sleep(500);
+    expect(begin.mock.calls.length).toBeLessThan(15);
+  }));
+
+it('a watch of some keys reports only those within its range', () =>
+  run(async ({ db }) => {
+    const [router, versions] = [routerOf(db), []];
+    for (const name of 'abc') versions.push((await db.set([name], 1)).version);
+    const [a, c] = [encodeKey(['a']), encodeKey(['c'])];
+    const rest = [a, c, 0, router.view.partitions, versions[0] - 1, null, 0, null];
+    const compose = (...head) => addNames([Tag.watch, ...head, ...rest] as Watch, { upTo: versions[2], keys: [a, c] });
+    const { rows } = await asking(router, {})({ route: { partition: 0, detour: null }, isWatch: true, compose });
+    expect(unpackRows(rows)).toEqual([a, versions[0], expect.anything()]);
   }));
