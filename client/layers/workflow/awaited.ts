@@ -10,11 +10,8 @@ export class TracedPromise {
   #react!: (reaction: () => unknown) => void;
   readonly promise = this.#next() as Promise<never>;
 
-  resolve(value: unknown, onTrace?: (isAwaited: boolean) => void): void {
-    this.#react(() => {
-      onTrace?.(reachesRoot());
-      return value;
-    });
+  resolve(value: unknown): void {
+    this.#react(() => value);
   }
 
   reject(error: Error): void {

@@ -1,102 +1,126 @@
 /**
- * Finds a signal that went to the loser of a race. The rule: the function gets to a later `receive` on the channel, or to its restart,
- * even if that signal is withheld, and does not wait for it there. A second replay tries that, and only for signals that are in doubt.
+ * Finds a signal that may have gone to the loser of a race. A further replay withholds each signal that is in doubt. The signal is cleared
+ * only if the function then gets to no other `receive` on the channel, or is seen to wait for the signal whenever it does.
  */
-import { receivesOn, type Doubts } from './races.ts';
+import type { Numbering } from './names.ts';
 import type { Pending, Replay } from './replay.ts';
-import { labelOf, type LogRow } from './rows.ts';
+import { labelOf, runLimits, type LogRow } from './rows.ts';
+import { isLoser } from './scope.ts';
 
-/** The search gives only a warning, so it may cost no more than a few replays. */
-const [passesMax, rowsMin] = [4, 100];
+/** The search may cost this many replays of the longest log. A signal that is not cleared by then counts as lost. */
+const replaysMax = 20;
 
-interface Budget {
-  rows: number;
+interface Entry {
+  readonly row: LogRow;
+  readonly label: string;
+  /** In the real replay. It is 0 for a row that ends no request. */
+  readonly turn: number;
 }
 
-/** Returns the channel of a lost signal. `begin` starts the function again, with an empty log. */
+/** Starts the function again, with an empty log. */
+type Begin = (numbering: Numbering) => Promise<Replay>;
+
+/** Returns the channel of such a signal. An earlier search has covered the turns up to `searched`. */
 export async function findLostSignal(
   real: Replay,
   log: readonly LogRow[],
-  begin: () => Promise<Replay>,
+  searched: number,
+  begin: Begin,
 ): Promise<string | undefined> {
-  const budget = { rows: Math.max(rowsMin, passesMax * log.length) };
-  // Earlier activations have tried the earlier channels.
-  for (const [channel, doubts] of [...real.races.doubts].reverse()) {
-    if (budget.rows <= 0) break;
-    if (await new Trial(real, await begin(), channel, log, budget).losesOneOf(doubts)) return channel;
-  }
-  return undefined;
+  const doubts = new Map<string, string>();
+  for (const [label, { channel, turn }] of real.races.doubts)
+    if (Math.max(turn, real.races.askedIn(channel)) > searched) doubts.set(label, channel);
+  return doubts.size === 0 ? undefined : new Search(real, doubts).run(log, begin);
 }
 
-class Trial {
+class Search {
   readonly #real: Replay;
-  readonly #replay: Replay;
-  readonly #channel: string;
-  readonly #budget: Budget;
-  /** The rows that are not delivered yet, the first one last. */
-  readonly #rest: [position: number, row: LogRow][];
+  /** The channels of the signals that are not cleared, by label. */
+  readonly #doubts: Map<string, string>;
+  readonly #turns: ReadonlyMap<string, number>;
+  #rowsLeft = replaysMax * runLimits.logRows;
+  /** The real turn of the row that is being delivered. */
+  #turn = 0;
 
-  constructor(real: Replay, replay: Replay, channel: string, log: readonly LogRow[], budget: Budget) {
-    this.#budget = budget;
+  constructor(real: Replay, doubts: Map<string, string>) {
     this.#real = real;
-    this.#replay = replay;
-    this.#channel = channel;
-    this.#rest = [...log.entries()].slice(0, real.delivered).reverse();
+    this.#doubts = doubts;
+    this.#turns = new Map(real.races.labels.map((label, turn) => [label, turn]));
   }
 
-  /** Each signal is withheld only until the function proves to need it, so one pass serves all. */
-  async losesOneOf(doubts: Doubts): Promise<boolean> {
-    const withheld = new Set(doubts.keys());
-    for (const [label, askedAt] of doubts) {
-      if (await this.#goesOnWithout(label, askedAt, withheld)) return true;
-      withheld.delete(label);
+  async run(log: readonly LogRow[], begin: Begin): Promise<string | undefined> {
+    const entries = log
+      .map((row) => ({ row, label: labelOf(row), turn: this.#turns.get(labelOf(row)) ?? 0 }))
+      .filter(({ row, turn }) => turn > 0 || row.kind === 'cancel' || row.kind === 'stop');
+    for (let before = Infinity; this.#doubts.size > 0 && this.#doubts.size < before && this.#rowsLeft > 0;) {
+      before = this.#doubts.size;
+      this.#turn = 0;
+      const trial = await begin(this.#real.names.renumbering(() => this.#turn));
+      const channel = await this.#pass(trial, entries.toReversed());
+      if (channel !== undefined) return channel;
     }
-    return false;
+    return [...this.#doubts.values()][0];
   }
 
-  async #goesOnWithout(label: string, askedAt: number, withheld: ReadonlySet<string>): Promise<boolean> {
-    const replay = this.#replay;
-    const skipped: [number, LogRow][] = [];
-    let hasAsked = false;
-    for (let hasMoved = true; this.#budget.rows > 0;) {
-      const own = replay.pending.get(label);
-      if (replay.outcome !== undefined) return own !== undefined && this.#endsAlike(hasAsked);
-      const later = hasMoved && own && this.#receiveAfter(own);
-      if (later) {
-        hasAsked = true;
-        if (await own.traced?.isAwaited()) {
-          if (replay.delivered + skipped.length >= askedAt) break;
-        } else if (await this.#waitsFor(later, own)) return true;
+  /** Withholds one signal at a time, so those that overtake it need another pass. `rest` has the first row last. */
+  async #pass(trial: Replay, rest: Entry[]): Promise<string | undefined> {
+    const before = this.#doubts.size;
+    while (rest.length > 0 && this.#doubts.size > 0 && this.#rowsLeft-- > 0) {
+      const entry = rest.pop() as Entry;
+      const [own, channel] = [trial.pending.get(entry.label), this.#doubts.get(entry.label)];
+      if (own === undefined && entry.turn > 0) break;
+      if (own !== undefined && channel !== undefined) {
+        if (await this.#asksWithout(trial, own, channel, rest)) return channel;
+        // The delay of an earlier signal may have changed the outcome.
+        if (trial.outcome !== undefined && this.#doubts.size < before) break;
+        if (restartsAlike(this.#real, trial)) return channel;
+        this.#doubts.delete(entry.label);
       }
-      const next = this.#rest.at(-1);
-      if (next === undefined || (next[0] >= askedAt && !hasAsked)) break;
-      this.#rest.pop();
-      this.#budget.rows--;
-      const [, row] = next;
-      const fits = replay.pending.has(labelOf(row)) || row.kind === 'cancel' || row.kind === 'stop';
-      hasMoved = fits && !withheld.has(labelOf(row));
-      if (hasMoved) await replay.deliverStored(row);
-      else skipped.push(next);
+      await this.#deliver(trial, entry);
     }
-    this.#rest.push(...skipped.reverse());
+    return undefined;
+  }
+
+  /** Delivers all that does not depend on the signal, up to the last request for its channel. */
+  async #asksWithout(trial: Replay, own: Pending, channel: string, rest: Entry[]): Promise<boolean> {
+    const { races } = this.#real;
+    const lastTurn = races.askedIn(channel);
+    const fits = (step: Pending | undefined): boolean => {
+      if (step === undefined || step === own || (this.#turns.get(step.label) ?? Infinity) > lastTurn) return false;
+      // A real loser of `wf.race` must not win here.
+      return !races.lost.has(step.label) || isLoser(step.branch);
+    };
+    const skipped: Entry[] = [];
+    if (await isPassedOver(trial, own, channel)) return true;
+    while (rest.length > 0 && isAnyPending(trial, fits)) {
+      const entry = rest.pop() as Entry;
+      this.#rowsLeft--;
+      if (fits(trial.pending.get(entry.label))) {
+        await this.#deliver(trial, entry);
+        if (trial.races.askedIn(channel) === trial.names.turn && (await isPassedOver(trial, own, channel))) return true;
+      } else skipped.push(entry);
+    }
+    rest.push(...skipped.reverse());
     return false;
   }
 
-  #receiveAfter(own: Pending): Pending | undefined {
-    const last = receivesOn(this.#replay, this.#channel).at(-1);
-    return last !== undefined && last !== own && last.turn >= own.turn ? last : undefined;
-  }
-
-  /** Where the trace ends early, it is enough that nothing else can continue the run. */
-  async #waitsFor(later: Pending, own: Pending): Promise<boolean> {
-    const isAllThatIsLeft = receivesOn(this.#replay, this.#channel).length === this.#replay.pending.size;
-    return (isAllThatIsLeft && later.turn > own.turn) || (await later.traced?.isAwaited()) === true;
-  }
-
-  /** A signal that changes the result, or the input of the restart, was not lost. */
-  #endsAlike(hasAsked: boolean): boolean {
-    const [real, tried] = [this.#real.outcome, this.#replay.outcome];
-    if (!(real && tried && 'value' in real && 'value' in tried)) return false;
-    return (hasAsked || tried.kind === 'restarted') && Buffer.compare(real.value, tried.value) === 0;
+  #deliver(trial: Replay, { row, turn }: Entry): Promise<void> {
+    this.#turn = turn;
+    return trial.deliverStored(row);
   }
 }
+
+function isAnyPending({ pending }: Replay, test: (step: Pending) => boolean): boolean {
+  for (const step of pending.values()) if (test(step)) return true;
+  return false;
+}
+
+async function isPassedOver(trial: Replay, own: Pending, channel: string): Promise<boolean> {
+  const isRival = (step: Pending): boolean =>
+    step !== own && step.channels?.includes(channel) === true && !isLoser(step.branch);
+  return isAnyPending(trial, isRival) && (await own.traced?.isAwaited()) !== true;
+}
+
+/** A signal that changes the input of the restart was not lost. */
+const restartsAlike = ({ outcome: real }: Replay, { outcome: tried }: Replay): boolean =>
+  real?.kind === 'restarted' && tried?.kind === 'restarted' && Buffer.compare(real.value, tried.value) === 0;

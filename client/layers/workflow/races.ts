@@ -1,61 +1,72 @@
-/** Notes the signals that may have gone to a loser, and after which the function wants another. lost-signals.ts decides them. */
+/** Notes each signal on whose channel the function wants another, unless the signal itself led to that. lost-signals.ts decides them. */
 import type { StepNames } from './names.ts';
 import { isLoser, type Branch } from './scope.ts';
 
 interface Step {
   readonly label: string;
-  readonly turn: number;
   readonly channels?: readonly string[];
   readonly branch?: Branch | undefined;
 }
 
-interface Progress<S = Step> {
-  readonly pending: ReadonlyMap<string, S>;
-  readonly delivered: number;
+interface Channel {
+  receives: number;
+  /** The turn of the last receive or restart. */
+  askedIn: number;
+  /** The last signal, unless it is in doubt. It stands for those that led to it. */
+  last?: { readonly step: Step; readonly turn: number; hasSequel: boolean } | undefined;
 }
 
-/** By the label of a receive, the length of the log when the function wanted the next signal. */
-export type Doubts = Map<string, number>;
-
-export const receivesOn = <S extends Step>({ pending }: Progress<S>, channel: string): S[] =>
-  [...pending.values()].filter(({ channels, branch }) => channels?.includes(channel) === true && !isLoser(branch));
-
 export class Races {
-  /** By channel. */
-  readonly doubts = new Map<string, Doubts>();
-  readonly #replay: Progress;
+  /** By the label of the receive. */
+  readonly doubts = new Map<string, { readonly channel: string; readonly turn: number }>();
+  /** For each turn, the label of the request that ended. */
+  readonly labels = [''];
+  /** The requests that ended in a loser of `wf.race`. */
+  readonly lost = new Set<string>();
+  readonly #channels = new Map<string, Channel>();
   readonly #names: StepNames;
-  /** By channel, the last signal, until the function asks for the next. */
-  readonly #taken = new Map<string, { readonly step: Step; readonly turn: number; readonly isAwaited: boolean }>();
 
-  constructor(replay: Progress, names: StepNames) {
-    this.#replay = replay;
+  constructor(names: StepNames) {
     this.#names = names;
   }
 
-  onSignal(step: Step, channel: string, isAwaited: boolean): void {
-    if (!isAwaited && receivesOn(this.#replay, channel).length > 0) this.#doubt(step, channel);
-    else this.#taken.set(channel, { step, turn: this.#names.turn, isAwaited });
+  askedIn(channel: string): number {
+    return this.#stateOf(channel).askedIn;
+  }
+
+  /** `channel` is set if the request has taken a signal. */
+  onEnd(step: Step, channel: string | undefined): void {
+    this.labels.push(step.label);
+    if (isLoser(step.branch)) this.lost.add(step.label);
+    if (step.channels === undefined) return;
+    for (const each of step.channels) this.#stateOf(each).receives--;
+    if (channel === undefined) return;
+    const [state, { turn }] = [this.#stateOf(channel), this.#names];
+    if (state.receives > 0) this.doubts.set(step.label, { channel, turn });
+    else state.last = { step, turn, hasSequel: false };
   }
 
   /** A restart asks for all channels, because it keeps their unread signals. */
-  onAsk(channels: Iterable<string> = this.#taken.keys()): void {
+  onAsk(channels: Iterable<string> = this.#channels.keys()): void {
     for (const channel of channels) {
-      const taken = this.#taken.get(channel);
-      this.#taken.delete(channel);
-      if (taken === undefined || (taken.isAwaited && !this.#mayHaveLostSince(taken.step))) continue;
-      if (!this.#names.descends(this.#names.turn, taken.turn)) this.#doubt(taken.step, channel);
+      const state = this.#stateOf(channel);
+      const { last } = state;
+      state.receives++;
+      state.askedIn = this.#names.turn;
+      if (last === undefined) continue;
+      if (this.#names.descends(state.askedIn, last.turn)) last.hasSequel = true;
+      else {
+        // A branch that collects signals until `wf.race` stops it has finished with this one.
+        if (!(last.hasSequel && isLoser(last.step.branch)))
+          this.doubts.set(last.step.label, { channel, turn: last.turn });
+        state.last = undefined;
+      }
     }
   }
 
-  /** A loser of `Promise.race` goes on, so it shows as a request that the function has left open. */
-  #mayHaveLostSince({ branch }: Step): boolean {
-    const [oldest] = this.#replay.pending.values();
-    return isLoser(branch) || (oldest !== undefined && oldest.turn < this.#names.turn);
-  }
-
-  #doubt({ label }: Step, channel: string): void {
-    const doubts = this.doubts.get(channel) ?? new Map<string, number>();
-    this.doubts.set(channel, doubts.set(label, this.#replay.delivered));
+  #stateOf(channel: string): Channel {
+    let state = this.#channels.get(channel);
+    if (state === undefined) this.#channels.set(channel, (state = { receives: 0, askedIn: 0 }));
+    return state;
   }
 }

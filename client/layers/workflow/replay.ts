@@ -11,7 +11,7 @@ import { isA } from '../queue/worker/outage.ts';
 import { TracedPromise } from './awaited.ts';
 import { contextOf, type Request, type Requests } from './context.ts';
 import { missingRows } from './input.ts';
-import { StepNames } from './names.ts';
+import { StepNames, type Numbering } from './names.ts';
 import { Races } from './races.ts';
 import { encodeLimited, labelOf, runLimits, type LogRow, type Run, type RunRows } from './rows.ts';
 import { afterMicrotasks, asRoot, currentBranch, currentPart, inPart, inRun, isLoser, type Branch } from './scope.ts';
@@ -19,10 +19,10 @@ import { cancelledText, codeField, isFailure, StepFailed, WorkflowCancelled, typ
 
 export interface Pending extends Request {
   readonly label: string;
-  readonly resolve: (value: never, onTrace?: (isAwaited: boolean) => void) => void;
+  readonly resolve: (value: never) => void;
   readonly reject: (error: Error) => void;
-  /** Set for a `receive`. */
-  readonly traced?: TracedPromise;
+  /** Set for a `receive` in a trial. */
+  readonly traced: TracedPromise | undefined;
   /** The turn in which it was requested. */
   readonly turn: number;
   readonly branch?: Branch | undefined;
@@ -89,13 +89,14 @@ export class Replay implements Requests {
   readonly pending = new Map<string, Pending>();
   /** The names of the steps that may have taken effect although they cannot be undone, the latest first. */
   readonly unsettled: string[] = [];
+  readonly names: StepNames;
   readonly races: Races;
   delivered = 0;
   /** The log has a `stop` row. From there on, only cleanup is accepted. */
   isStopped = false;
   readonly #rows: RunRows;
   readonly #listener: Listener;
-  readonly #names: StepNames;
+  readonly #isTrial: boolean;
   readonly #skipped = new Set<string>();
   readonly #undos: Request[] = [];
   /** The undos of steps that never began. A worker of 0.4.0 runs them, so the log may have their rows. */
@@ -114,11 +115,13 @@ export class Replay implements Requests {
   /** Set during a turn. `isOpen` is false once the function has ended, and `isCancel` says that the row is a cancelled step's. */
   #turn: { isOpen: boolean; readonly isCancel: boolean; readonly step: Pending | undefined } | undefined;
 
-  constructor(rows: RunRows, listener: Listener = { onError: ignore, onRace: ignore }) {
+  /** With `numbering`, it is a trial of lost-signals.ts. */
+  constructor(rows: RunRows, listener: Listener = { onError: ignore, onRace: ignore }, numbering?: Numbering) {
+    this.#isTrial = numbering !== undefined;
     this.#rows = rows;
     this.#listener = listener;
-    this.#names = new StepNames(listener.onRace);
-    this.races = new Races(this, this.#names);
+    this.names = new StepNames(listener.onRace, numbering);
+    this.races = new Races(this.names);
   }
 
   /** Undefined while the function runs. */
@@ -293,7 +296,7 @@ export class Replay implements Requests {
   }
 
   #end(outcome: Outcome, isByCancel = false): void {
-    this.#ending ??= { outcome, turn: this.#names.turn, isByCancel };
+    this.#ending ??= { outcome, turn: this.names.turn, isByCancel };
   }
 
   #threw(thrown: unknown): void {
@@ -319,21 +322,22 @@ export class Replay implements Requests {
       throw misuse(
         `A run may have ${runningSteps} steps and ${waits} waits or children at once. Await them in smaller groups.`,
       );
-    return { ...request, name: this.#names.next(request) };
+    return { ...request, name: this.names.next(request) };
   }
 
   #add(request: Request, state: Pick<Pending, 'cancelled' | 'followsCancel' | 'isProtected'>): Promise<never> {
     const label = labelOf(request);
-    const place = { turn: this.#names.turn, branch: currentBranch() };
+    const [turn, branch] = [this.names.turn, currentBranch()];
     assert(!this.pending.has(label), 'two open steps have one label');
     this.#used.rows++;
     if (request.fn !== undefined) this.#used.steps++;
-    const add = (ends: Pick<Pending, 'resolve' | 'reject' | 'traced'>): void =>
-      void this.pending.set(label, { ...request, ...state, ...place, label, ...ends });
-    if (request.channels === undefined) return handled(new Promise((resolve, reject) => add({ resolve, reject })));
+    if (request.channels !== undefined) this.races.onAsk(request.channels);
+    // The spreads come last, because V8 is slow to add fields to an object that began as a copy.
+    const add = (resolve: Pending['resolve'], reject: Pending['reject'], traced?: TracedPromise): void =>
+      void this.pending.set(label, { label, turn, branch, resolve, reject, traced, ...request, ...state });
+    if (request.channels === undefined || !this.#isTrial) return handled(new Promise(add));
     const traced = new TracedPromise();
-    add({ traced, resolve: traced.resolve.bind(traced), reject: traced.reject.bind(traced) });
-    this.races.onAsk(request.channels);
+    add(traced.resolve.bind(traced), traced.reject.bind(traced), traced);
     return traced.promise;
   }
 
@@ -353,7 +357,8 @@ export class Replay implements Requests {
   #settle(step: Pending, row: LogRow): void {
     const { kind, name, undo, timeoutMs, cancelled, context } = step;
     this.pending.delete(step.label);
-    this.#names.beginTurn(step.turn, this.pending.size === 0);
+    this.names.beginTurn(step.turn, this.pending.size === 0);
+    this.races.onEnd(step, row.channel);
     if (step.fn !== undefined) this.#used.steps--;
     if (cancelled === 'before' && this.#ending === undefined) this.#owesCancel = false;
     if (cancelled === 'during' && !row.isCancelled) this.#owesCancel = true;
@@ -371,17 +376,9 @@ export class Replay implements Requests {
     if (row.isCancelled && row.child === undefined && !owesUndo(step, row)) this.#noteSkipped(step);
     if (row.isCancelled) step.reject(new WorkflowCancelled(cancelledText));
     else if (row.error !== undefined) step.reject(new StepFailed(row.error, name, row.code));
-    else if (step.channels !== undefined && row.channel !== undefined) this.#signal(step, row.channel, valueOf(row));
+    else if (step.namesChannel && row.channel !== undefined)
+      step.resolve({ channel: row.channel, value: valueOf(row) } as never);
     else step.resolve(valueOf(row));
-  }
-
-  #signal(step: Pending, channel: string, value: never): void {
-    const onTrace = (isAwaited: boolean): void => this.races.onSignal(step, channel, isAwaited);
-    // A function that has no other request can only be waiting for this one.
-    step.resolve(
-      step.namesChannel ? ({ channel, value } as never) : value,
-      this.pending.size > 0 ? onTrace : undefined,
-    );
   }
 
   async #endTurn(): Promise<void> {

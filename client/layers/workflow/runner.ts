@@ -176,16 +176,24 @@ async function activate(host: Host, log: Log, { claim, signal }: JobRun<Message>
   log.begun ??= begunAfterCrash(replay, run, claim.envelope);
   if (idUsedBy !== identityOfRun(run)) await log.commit({ kind: 'reuse', name: '' }, () => ({ end: {} }));
   const closing = await new Activation(host, log, replay, claim.envelope.dueAt).run(signal);
-  if (host.warnings.has(lostSignalTopic)) return closing;
-  const channel = await findLostSignal(replay, log.entries, async () => {
-    const trial = new Replay(rows);
-    const stored = log.argument?.row && (log.argument.bytes ?? input);
-    const value = stored ? decodeValue(stored) : argumentOf(definition, rows, run, input).value;
-    const begun = { ...run, length: 0, open: {} };
-    await trial.start({ ...definition, isolateRejections: true }, begun, value, []);
-    return trial;
-  });
-  if (channel !== undefined) warn(host, consumer, lostSignalText(rows.id, channel), lostSignalTopic);
+  if (replay.races.doubts.size === 0 || host.warnings.has(lostSignalTopic)) return closing;
+  const { round, searched } = run;
+  const channel = await findLostSignal(
+    replay,
+    log.entries,
+    searched?.round === round ? searched.turn : 0,
+    async (numbering) => {
+      const trial = new Replay(rows, undefined, numbering);
+      const stored = log.argument?.row && (log.argument.bytes ?? input);
+      const value = stored ? decodeValue(stored) : argumentOf(definition, rows, run, input).value;
+      const begun = { ...run, length: 0, open: {} };
+      await trial.start({ ...definition, isolateRejections: true }, begun, value, []);
+      return trial;
+    },
+  );
+  if (channel === undefined)
+    return (tx, stored) => closing(tx, { ...stored, searched: { round, turn: replay.names.turn } });
+  warn(host, consumer, lostSignalText(rows.id, channel), lostSignalTopic);
   return closing;
 }
 
@@ -217,7 +225,7 @@ const unstorableInputText =
   'Let the schema return plain data, and convert that in the function.';
 
 const lostSignalText = (id: string, channel: string): string =>
-  `in run ${id}, a signal on the channel ${channel} seems to have gone to the loser of a race, so the next receive misses it. ` +
+  `in run ${id}, a signal on the channel ${channel} may have gone to the loser of a race, so the next receive misses it. ` +
   'Use wf.race in place of Promise.race or Promise.any, and end each branch with its receive. dtp workflow show prints the signal.';
 
 const racingNameText = (label: string): string =>

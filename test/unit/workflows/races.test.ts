@@ -1,6 +1,7 @@
 /** The loser of a race takes no signal, or the worker says so. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { workflow } from '../../../client/index.ts';
+import { runLimits } from '../../../client/layers/workflow/rows.ts';
 import { compensated, completed, warningsOf, withRun } from './helpers.ts';
 
 const limit = (wf) => wf.sleep('limit', 10);
@@ -139,6 +140,83 @@ it.each([
   expectWarnings(1, 1, (wf) => Promise.race([take(wf), wf.sleep('rival', 1_000)]).then(() => receive(wf))),
 );
 
+const nap = (wf, ms) => wf.sleep('nap', ms);
+
+it.each(
+  Object.entries({
+    'ends before the next receive': (wf) => receive(wf).then(() => wf.sleep('handle', 700)),
+    'uses the same names as the winner': (wf) => receive(wf).then(() => nap(wf, 1e9)),
+    'waits for no request': (wf) => receive(wf).then(() => new Promise(() => {})),
+    'asks for a second': (wf) => receive(wf).then(() => next(wf)),
+    'has asked for two at once': (wf) => Promise.all([receive(wf), receive(wf)]),
+  }),
+)('warns of a branch that takes a signal, loses, and %s', (_what, take) =>
+  expectWarnings(1, 1, async (wf) => {
+    await Promise.race([take(wf), wf.sleep('rival', 900).then(() => nap(wf, 100))]);
+    await pause(wf).then(() => receive(wf));
+  }),
+);
+
+const channelsUpTo = (length) => Array.from({ length }, (_, i) => `c${i}`);
+const allOf = (wf, channels) => Promise.all(channels.map((channel) => wf.receive(channel)));
+
+/** Runs the function with stored signals, and then restarts. */
+async function expectWithStored(channels, expected, fn) {
+  let warnings;
+  await withRun(async ({ db, start, work, result }) => {
+    warnings = warningsOf(db);
+    await start('w');
+    await db.transaction((tx) => channels.forEach((channel) => tx.signal('w', 'r', channel, 1)));
+    work(workflow('w', (wf, again) => (again ? 0 : fn(wf).then(() => wf.restart(true))), { stopBranches: false }));
+    await result();
+  });
+  expect(warnings).toEqual(expected.map((text) => expect.stringContaining(text)));
+}
+
+it('finds a lost signal among many channels', () =>
+  expectWithStored(['x', ...channelsUpTo(30)], ['channel x may have'], async (wf) => {
+    await Promise.race([receive(wf), Promise.resolve()]);
+    for (const channel of channelsUpTo(30)) {
+      const answer = wf.receive(channel);
+      await limit(wf).then(() => answer);
+    }
+  }));
+
+it('warns if the search ends before it has cleared all signals', () => {
+  const { logRows } = runLimits;
+  onTestFinished(() => void Object.assign(runLimits, { logRows }));
+  Object.assign(runLimits, { logRows: 31 });
+  return expectWithStored(channelsUpTo(30), ['may have'], (wf) => allOf(wf, channelsUpTo(30)));
+});
+
+it.each([
+  ['many channels', channelsUpTo(30), allOf],
+  ['one channel', Array(10).fill('x'), allOf],
+  ['channels within wf.race', ['x', 'y'], (wf, both) => wf.race([() => allOf(wf, both), () => pause(wf)])],
+  ['wf.race and a timer', ['x'], (wf) => Promise.all([wf.race([() => receive(wf), () => ask(wf)]), limit(wf)])],
+  ['equal branches', ['x', 'y'], (wf, both) => Promise.all(both.map((each) => wf.receive(each).then(() => wf.now())))],
+])('does not warn of a loop with Promise.all of %s', (_what, channels, round) =>
+  expectWithStored([...channels, ...channels, ...channels], [], async (wf) => {
+    for (let i = 0; i < 3; i++) await round(wf, channels);
+  }),
+);
+
+it('a wake-up repeats no earlier search, and a loop beside a timer needs none', () =>
+  withRun(async ({ launch, send, sleep }) => {
+    let replays = 0;
+    const fn = async (wf) => {
+      replays++;
+      void wf.sleep('long', 1e9);
+      await allOf(wf, ['a', 'b']).then(() => wf.receive('a'));
+      for (;;) await receive(wf);
+    };
+    await launch(workflow('w', fn));
+    for (const channel of 'aba') await send(channel, 1).then(() => sleep(500));
+    replays = 0;
+    for (const channel of 'xxx') await send(channel, 1).then(() => sleep(500));
+    expect(replays).toBe(3);
+  }));
+
 it('the search runs no effect or schema, and does not replay once for each channel', () =>
   withRun(async ({ db, work, send, result }) => {
     const channels = Array.from({ length: 30 }, (_, i) => `x${i}`);
@@ -175,11 +253,6 @@ it.each(
     'Promise.all beside a timer': async (wf, take) => {
       void wf.sleep('long', 1e9);
       await Promise.all([take(wf), pause(wf)]).then(() => next(wf));
-    },
-    'a late Promise.all': async (wf, take) => {
-      const answers = beside(wf, take);
-      await pause(wf);
-      await Promise.all(answers);
     },
     'a listener whose signal the restart keeps': async (wf, take) => {
       let count = 1;
