@@ -60,6 +60,8 @@ import { probeFlag, probeTable } from './runtime/lmdb/table-probe.ts';
 import { end, orElse, startFault } from './process/start-faults.ts';
 import { mappedStack } from './runtime/stack-trace.ts';
 import { discoverCluster, type Given, type Discovery } from './process/discovery.ts';
+import { stampDirectory } from './runtime/lmdb/copy-stamp.ts';
+import { copiedWorkText } from './store/reading/unfinished-work.ts';
 import { headBytes } from './store/heads.ts';
 import { damagedTable, restartNeeded } from './store/store-error.ts';
 
@@ -340,14 +342,21 @@ async function serve(place: Place, config: ClusterConfig, json: boolean, mark: G
       log.warn({ error: message }, 'name all members in the configuration: after a data loss this node would bootstrap another cluster');
     });
   };
+  let stamped = Promise.resolve();
   const running = new RunningNode({
     make: () => new Node(runtime, { ...config, ...(toldView !== null && { toldView }) }, id),
     noteView,
-    serving: () => {
+    serving: (node) => {
+      stamped = stamped.then(() => stampDirectory(directory, () => {
+        if (node.mayHaveUnfinishedWork()) log.warn({}, copiedWorkText(directory));
+      }));
       noteView(null);
-      tellParent({ event: 'ready', id, url });
+      void stamped.then(() => tellParent({ event: 'ready', id, url }));
     },
-    release: () => Promise.race([note.written, sleep(noteMsMax)]).then(() => lock.release()),
+    release: async () => {
+      await Promise.race([Promise.all([note.written, stamped.then(() => stampDirectory(directory))]), sleep(noteMsMax)]);
+      return lock.release();
+    },
     failToStart,
     log,
   });
@@ -372,7 +381,7 @@ async function serve(place: Place, config: ClusterConfig, json: boolean, mark: G
 interface RunningOptions {
   readonly make: () => Node;
   readonly noteView: (view: VersionedView) => void;
-  readonly serving: () => void;
+  readonly serving: (node: Node) => void;
   /** Lets go of the data directory. */
   readonly release: () => Promise<unknown>;
   readonly failToStart: (error: unknown) => never;
@@ -409,7 +418,7 @@ class RunningNode {
     const start = (): void => orElse(() => node.start((error?: Error) => {
       if (error !== undefined) return failToStart(error);
       this.state = 'serving';
-      serving();
+      serving(node);
     }), failToStart);
     orElse(() => node.preload(start), failToStart);
   }

@@ -17,6 +17,8 @@ import { RealDisk } from '../runtime/real-disk.ts';
 import type { Log, Put } from '../runtime/runtime.ts';
 import { clearStage, isInterrupted } from '../runtime/staging.ts';
 import { addressSpaceLeft } from '../runtime/lmdb/table-file.ts';
+import { stampDirectory } from '../runtime/lmdb/copy-stamp.ts';
+import { copiedWorkText } from '../store/reading/unfinished-work.ts';
 import { warnOfBuildOutput } from './build-output.ts';
 import { watchClock } from './clock-watch.ts';
 import { DirectoryKeys } from './directory-keys.ts';
@@ -154,6 +156,10 @@ class DirectoryStorage implements Storage {
     try {
       const node = await this.#startNode(log);
       noteStarted(this.#directory, log);
+      await stampDirectory(this.#directory, () => {
+        if (node.mayHaveUnfinishedWork())
+          process.emitWarning(copiedWorkText(this.location), 'DtpWarning', 'DTP_COPIED_WORK');
+      });
       await node.storeTimeline();
       if (isTakeover) node.resumePermits();
       return { node, released: this.#serve(node, lock, log) };
@@ -221,6 +227,7 @@ class DirectoryStorage implements Storage {
     stopWatching();
     await stopListening?.().catch(warn('the socket cannot be closed'));
     this.#noteHalt(await node.closed);
+    if (!this.isReplaced) await stampDirectory(this.#directory);
     await lock.release().catch(warn('the lock cannot be released'));
     // lmdb starts a timer of 0 ms with each read, and does not cancel it when it closes.
     await new Promise<void>((resume) => startTimer(resume, 1));

@@ -84,6 +84,12 @@ export class HostedNode {
     }
   }
 
+  mayHaveUnfinishedWork(): boolean {
+    let mayHave = true;
+    this.#runtime.enter(() => (mayHave = this.#node?.mayHaveUnfinishedWork() !== false));
+    return mayHave;
+  }
+
   resumePermits(): void {
     this.#runtime.enter(() => this.#node?.resumePermits());
   }
