@@ -6,6 +6,7 @@
 import * as fs from 'node:fs/promises';
 import { join } from 'node:path';
 import { createdName } from '../in-place.ts';
+import { copyRights } from '../rights.ts';
 
 const fileIn = (directory: string): string => join(directory, 'data', createdName);
 
@@ -15,13 +16,15 @@ async function identityOf(file: string): Promise<string> {
   return `${ino}\n${birthtimeNs}\n`;
 }
 
+/** The stamp is not flushed, so a power loss can leave it short, or filled with zeros. */
 const isOriginal = async (file: string): Promise<boolean> =>
-  (await identityOf(file)).startsWith(await fs.readFile(file, 'utf8'));
+  (await identityOf(file)).startsWith((await fs.readFile(file, 'utf8')).replaceAll('\0', ''));
 
 async function renew(file: string): Promise<void> {
   const draft = `${file}.part`;
   try {
     await fs.writeFile(draft, '');
+    copyRights(file, draft);
     await fs.appendFile(draft, await identityOf(draft));
     await fs.rename(draft, file);
   } finally {

@@ -63,10 +63,19 @@ it.each([
   ['a rename and new rights', startRun, 'mv a b && chmod -R go-rwx b'],
   ['a compaction', (db) => startRun(db).then(() => db.compact()), 'mv a b'],
   ['a directory without a stamp', startRun, 'cp -a a b && : > b/n1/data/created'],
+  ['a stamp that a power loss left as zeros', startRun, 'mv a b && head -c 28 /dev/zero > b/n1/data/created'],
   ['a copy whose work has finished', finishSome, 'cp -a a b'],
 ])('does not warn of %s', async (_what, begin, command) => {
   const { visit, sh } = scene();
   await visit('a', begin);
   sh(command);
   expect(await visit('b')).toBe(0);
+});
+
+it('the stamp keeps its rights, so that the other users of the directory can read it', async () => {
+  const { visit, sh } = scene();
+  await visit('a');
+  sh('chmod 660 a/n1/data/created');
+  await visit('a');
+  expect(String(sh('ls -l a/n1/data/created'))).toMatch(/^-rw-rw----/);
 });
