@@ -1,6 +1,6 @@
 /**
  * Finds a signal that may have gone to the loser of a race. A further replay withholds each signal that is in doubt. The signal is cleared
- * only if the function then gets to no other `receive` on the channel, or is seen to wait for the signal whenever it does.
+ * only if the function then gets to no other `receive` on the channel, or is seen to wait for the signal after each.
  */
 import type { Numbering } from './names.ts';
 import type { Pending, Replay } from './replay.ts';
@@ -81,27 +81,36 @@ class Search {
     return undefined;
   }
 
-  /** Delivers all that does not depend on the signal, up to the last request for its channel. */
+  /** Delivers all that does not depend on the signal, up to the last request for its channel, and on until the function awaits one. */
   async #asksWithout(trial: Replay, own: Pending, channel: string, rest: Entry[]): Promise<boolean> {
     const { races } = this.#real;
     const lastTurn = races.askedIn(channel);
+    let isPassedOver = false;
+    const isRival = (step: Pending): boolean =>
+      step !== own && step.channels?.includes(channel) === true && !isLoser(step.branch);
+    const awaitsOnlyRival = async (): Promise<boolean> => {
+      isPassedOver = (isPassedOver || isAnyPending(trial, isRival)) && !(await isAwaited(own));
+      return isPassedOver && isAwaited([...trial.pending.values()].findLast(isRival));
+    };
     const fits = (step: Pending | undefined): boolean => {
-      if (step === undefined || step === own || (this.#turns.get(step.label) ?? Infinity) > lastTurn) return false;
+      if (step === undefined || step === own) return false;
+      if (!isPassedOver && (this.#turns.get(step.label) ?? Infinity) > lastTurn) return false;
       // A real loser of `wf.race` must not win here.
       return !races.lost.has(step.label) || isLoser(step.branch);
     };
     const skipped: Entry[] = [];
-    if (await isPassedOver(trial, own, channel)) return true;
+    if (await awaitsOnlyRival()) return true;
     while (rest.length > 0 && isAnyPending(trial, fits)) {
       const entry = rest.pop() as Entry;
       this.#rowsLeft--;
       if (fits(trial.pending.get(entry.label))) {
         await this.#deliver(trial, entry);
-        if (trial.races.askedIn(channel) === trial.names.turn && (await isPassedOver(trial, own, channel))) return true;
+        const hasAsked = trial.races.askedIn(channel) === trial.names.turn;
+        if ((hasAsked || isPassedOver) && (await awaitsOnlyRival())) return true;
       } else skipped.push(entry);
     }
     rest.push(...skipped.reverse());
-    return false;
+    return isPassedOver;
   }
 
   #deliver(trial: Replay, { row, turn }: Entry): Promise<void> {
@@ -115,11 +124,7 @@ function isAnyPending({ pending }: Replay, test: (step: Pending) => boolean): bo
   return false;
 }
 
-async function isPassedOver(trial: Replay, own: Pending, channel: string): Promise<boolean> {
-  const isRival = (step: Pending): boolean =>
-    step !== own && step.channels?.includes(channel) === true && !isLoser(step.branch);
-  return isAnyPending(trial, isRival) && (await own.traced?.isAwaited()) !== true;
-}
+const isAwaited = async (step: Pending | undefined): Promise<boolean> => (await step?.traced?.isAwaited()) === true;
 
 /** A signal that changes the input of the restart was not lost. */
 const restartsAlike = ({ outcome: real }: Replay, { outcome: tried }: Replay): boolean =>

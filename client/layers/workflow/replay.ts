@@ -183,6 +183,8 @@ export class Replay implements Requests {
       this.#threw(thrown),
     );
     await this.#endTurn();
+    // A search can have hundreds of trials, each too short for a pause.
+    if (this.#isTrial) await this.#yield();
     this.#pausedAtMs = router.nowMs();
     for (const row of log) await this.deliverStored(row);
     if (run.isCompensating) return;

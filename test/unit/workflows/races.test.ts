@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { workflow } from '../../../client/index.ts';
 import { runLimits } from '../../../client/layers/workflow/rows.ts';
+import { routerOf } from '../../../client/router-of.ts';
 import { compensated, completed, warningsOf, withRun } from './helpers.ts';
 
 const limit = (wf) => wf.sleep('limit', 10);
@@ -201,6 +202,24 @@ it.each([
   }),
 );
 
+it('the event loop gets a turn between the replays of a search', () =>
+  withRun(async ({ db, start, work, result }) => {
+    const channels = Array(4).fill('x');
+    const turnsSeen = [];
+    let turns = 0;
+    await start('w');
+    await db.transaction((tx) => channels.forEach((channel) => tx.signal('w', 'r', channel, 1)));
+    const fn = (wf, again) => {
+      if (again) return 0;
+      turnsSeen.push(turns);
+      routerOf(db).environment.defer(() => turns++);
+      return allOf(wf, channels).then(() => wf.restart(true));
+    };
+    work(workflow('w', fn));
+    await result();
+    expect(turnsSeen).toEqual([0, 1, 2, 3]);
+  }));
+
 it('a wake-up repeats no earlier search, and a loop beside a timer needs none', () =>
   withRun(async ({ launch, send, sleep }) => {
     let replays = 0;
@@ -242,6 +261,18 @@ it('the search runs no effect or schema, and does not replay once for each chann
     expect.soft({ ...counts, warnings }).toMatchObject({ effects: 60, checks: 1, warnings: [] });
     expect(counts.replays).toSatisfy((count: number) => count > 1 && count < 10);
   }));
+
+it.each([
+  ['awaits both', 0, (answers) => Promise.all(answers)],
+  ['awaits one after the other', 0, ([first, second]) => first.then(() => second)],
+  ['drops the first', 1, ([, second]) => second],
+])('a run that gets two signals during its steps, and then %s, has %i warnings', (_what, count, use) =>
+  expectWithStored(['x', 'x'], Array(count).fill('may have'), async (wf) => {
+    const answers = [receive(wf), receive(wf)];
+    for (let i = 0; i < 3; i++) await ask(wf);
+    await use(answers);
+  }),
+);
 
 const beside = (wf, take) => [take(wf), limit(wf).then(() => handling(wf))];
 
