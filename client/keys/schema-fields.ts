@@ -21,11 +21,14 @@ interface Walk {
   parts: number;
   /** Which fields a union declares for a row depends on checks that the description lacks. */
   isAmbiguous: boolean;
+  /** The level of each part so far that takes objects, but has no variant. */
+  readonly openLevels: number[];
 }
 
 const vendors = ['zod', 'valibot', 'arktype'];
 const wrappers = 'innerType in out schema left right wrapped pipe structure morphs sequence'.split(' ');
 const unions = ['options', 'branches'];
+const openTypes = ['record', 'unknown', 'any', 'custom'];
 const collections = 'element item items rest valueType value catchall variadic prefix optionals postfix index'.split(
   ' ',
 );
@@ -42,7 +45,7 @@ const known = new WeakMap<object, DeclaredFields>();
 export function declaredFieldsOf(schema: { readonly '~standard': { readonly vendor: string } }): DeclaredFields {
   let declared = known.get(schema);
   if (declared !== undefined) return declared;
-  const walk = { parts: 0, isAmbiguous: false };
+  const walk = { parts: 0, isAmbiguous: false, openLevels: [] };
   const shape = vendors.includes(schema['~standard'].vendor) ? shapeOf(schema, [], 0, walk) : unreadable;
   const whole = JSON.stringify(shape);
   const text = Buffer.byteLength(whole) > shapeBytesMax ? JSON.stringify([{ unknown: hashOfFields(whole) }]) : whole;
@@ -74,8 +77,11 @@ function shapeOf(schema: unknown, outer: readonly Outer[], level: number, walk: 
   (parts['typeName'] === 'ZodArray' ? elements : wrapped).push(parts['type']);
   wrapped.push(lazy?.(), schema['kind'] === 'alias' ? schema['resolution'] : undefined);
   const own = variantOf(schema, elements.filter(isPart), (inner) => distinct(shapesOf(inner, level + 1)));
+  if (own.length === 0 && openTypes.includes(typeOf(parts))) walk.openLevels.push(level);
+  const firstOfOptions = walk.openLevels.length;
   // Equal variants of a union stay apart, or adding a field to one of them might not change the text.
   const options = shapesOf(optionsOf(schema), level).flat();
+  walk.isAmbiguous ||= options.length > 0 && walk.openLevels.includes(level, firstOfOptions);
   walk.isAmbiguous ||= options.some((a, i) => options.slice(0, i).some((b) => areConfusable(a, b)));
   const isInUnion = outer.some((each) => each.level === level && optionsOf(each.schema as Parts).length > 1);
   const variants = isInUnion ? own.map((each) => ({ ...each, ...literalsOf(parts) })) : own;

@@ -6,7 +6,7 @@
  */
 import { inspect } from 'node:util';
 import { unpack } from 'fdb-tuple';
-import { spaceNameOfId, type SpaceId } from '../../client/formats/space-record.ts';
+import { prefixesOfSpace, spaceIdOfKey, spaceNameOfId, type SpaceId } from '../../client/formats/space-record.ts';
 import { fieldsOf, namesOf } from '../../client/wire/messages/fields.ts';
 import { featureRange, isFeatureKey } from '../../client/wire/placement/feature-range.ts';
 import type { FullView } from '../../client/wire/placement/full-view.ts';
@@ -173,11 +173,18 @@ function range(
   const isWhole = from === '' && to === endOfKeys && first === 0 && end >= partitions;
   const isInstant = message[0] === Tag.range && fieldsOf(message).limit === 0 && (isWhole || to <= beginningOfKeys);
   if (isSingleKey({ from, to }) && isStateOfOwnTenant(from, principal.rights, spaceRules)) return null;
-  const lack = isInstant ? null : lackIn([{ from, to }], principal.rights);
+  const lack = isInstant || checksOwnSpace(message, principal.rights) ? null : lackIn([{ from, to }], principal.rights);
   // A restore writes the rows of tenants before nodes learn their name, and only then is a plain prefix limited to one tenant.
   if (lack === null && !isInstant && (flags & RangeFlag.restore) !== 0 && !principal.rights.mayRead(''))
     return 'read as part of a restore: that needs read of []';
   return lack !== null && isIndexCheck(message) ? `${lack}, which tell whether that space has indexes` : lack;
+}
+
+/** The states say no more than a space's record. Only a check gets them, so a migration without rights still fails before it begins. */
+function checksOwnSpace(message: RangeMessage | Watch, rights: Rights): boolean {
+  if (namesOf(message)['indexCheck'] !== true || !isIndexCheck(message)) return false;
+  const space = spaceIdOfKey(fieldsOf(message).from);
+  return space !== undefined && prefixesOfSpace(space).some((prefix) => rights.mayUseSome(prefix));
 }
 
 const indexFamily = `${featureRange.from}\x02index\0\x02`;

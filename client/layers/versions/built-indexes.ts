@@ -8,14 +8,22 @@ import { rowDecoder, Rows } from '../../ranges/rows.ts';
 import { select } from '../../ranges/selector.ts';
 import type { IndexInForce } from '../../schemas/compatibility.ts';
 import { DtpError } from '../../wire/errors.ts';
+import { addNames } from '../../wire/messages/fields.ts';
+import { levelOfSchemaVersions } from '../../wire/messages/space-messages.ts';
 import { writerOf } from './writer.ts';
 
-/** None for a user who may not read them. */
+/** None if the read is refused. Older nodes ask for rights on the indexes, and not only on the space. */
 export async function builtIndexes(router: Router, name: string): Promise<IndexInForce[]> {
   const writer = writerOf(router, { name });
   if (!writer.mayReadIndexes) return [];
   const { range } = select([featureFamily('index', name)], router.view.partitions);
-  const ask: Ask = (question) => new UntracedPage(router, question, {}).begin();
+  const ask: Ask = (question) => {
+    const compose: typeof question.compose = (...head) => {
+      const message = question.compose(...head);
+      return router.hasMemberBelow(levelOfSchemaVersions) ? message : addNames(message, { indexCheck: true });
+    };
+    return new UntracedPage(router, { ...question, compose }, {}).begin();
+  };
   const pager = new Pager(router, ask, { range, moment: present, flags: 0, isUrgent: true });
   const source = { isDone: () => pager.isDone, page: (limit: number) => pager.next(limit), row: rowDecoder(undefined) };
   try {

@@ -11,7 +11,6 @@ import type { Key } from '../../keys/keys.ts';
 import { omissionOf } from '../../keys/omitted-fields.ts';
 import type { Validator } from '../../keys/schema.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
-import { convertedOf } from '../../keys/stored.ts';
 import { warnOfMissingIndex } from '../../ranges/index-warnings.ts';
 import type { Attempt } from '../../transaction/attempt.ts';
 import { GetCall } from '../../transaction/single.ts';
@@ -121,12 +120,10 @@ export function checkAfterCommit(
   });
 }
 
-/** Those that the schema strips. A newer row keeps its fields, and the option `migrate` removes fields on purpose. */
+/** Those that the schema strips, after the option `migrate`. A newer row keeps its fields. */
 function erasedFields(router: Router, key: Key, before: Value, value: Uint8Array): FieldPath[] {
   if (before === null || schemaVersionOf(before).version > 1) return [];
-  const validator = spaceOf(key)?.validator;
   try {
-    if (validator?.hasMigrate === true && validator.needsMigrate(convertedOf(key, before))) return [];
     const omission = omissionOf(key, before, value);
     if (omission === undefined) return [];
     const { stored, fields, passed } = omission;
@@ -185,6 +182,12 @@ async function checkIndexes(router: Router, space: SpaceDefinition, key: Key): P
   if (writer.isCheckingIndexes) return;
   writer.isCheckingIndexes = true;
   const built = await builtIndexes(router, space.name).finally(() => (writer.isCheckingIndexes = false));
+  if (!writer.mayReadIndexes)
+    writer.warnOnce(
+      'unchecked indexes',
+      `Writes to space ${inspect(space.name)} are not checked for built indexes that its definition lacks. ` +
+        `That needs rights on the space, and with nodes of 0.5.0 or earlier also dtp role set --feature index:${space.name}.`,
+    );
   for (const { name } of built)
     if (!space.indexes.some((index) => index.name === name)) warnOfMissingIndex(router, key, name);
 }

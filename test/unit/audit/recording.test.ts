@@ -42,7 +42,7 @@ it('tells the checks for indexes from a refused list, and names the missing perm
     "may not read the rows of 'index:account' (dtp role set --feature).",
   );
   const refused = await audit.entries({ outcome: 'refused' });
-  expect(refused.map(brief)).toEqual(['ann check-indexes refused', 'ann check-indexes refused', 'ann list refused']);
+  expect(refused.map(brief)).toEqual(['ann check-indexes refused', 'ann list refused']);
 
   await expect(list({ startsWith: [['account']] })).rejects.toThrow("the range that begins at [ [ 'account' ] ].");
   await expect(list({ start: ['account', 1] })).rejects.toThrow('must lie under one permitted prefix');

@@ -226,3 +226,20 @@ it('an unreadable schema empties a record of objects without a validation for ea
     expect(await db.get(key)).toEqual({});
     expect(validate.mock.calls.length).toBeLessThan(20);
   }));
+
+it.each([
+  ['a record', (value) => z.record(z.string(), value).readonly()],
+  ['anything', () => z.unknown()],
+])('keeps a field if only the types change in a union of an object and %s', (_, other) =>
+  run(async ({ db }) => {
+    const define = (a, value) => keyOf(z.union([z.object({ a }), other(value)]));
+    const [older, newer] = [define(z.string(), z.number()), define(z.number(), z.string())];
+    const warnings = warningsOf(db);
+    for (const row of [{ x: 1, y: 2 }, { x: 1 }]) await db.set(older, row);
+    expect([await db.get(older), warnings]).toEqual([{ x: 1 }, []]);
+    await db.delete(older);
+    await db.set(newer, { a: 'a', b: 'b' });
+    await db.set(older, { a: 'c' });
+    expect(await db.get(newer)).toEqual({ a: 'c', b: 'b' });
+  }),
+);

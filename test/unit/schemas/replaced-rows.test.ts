@@ -4,8 +4,12 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { Peer } from '../../../client/connection/peer.ts';
 import { space } from '../../../client/index.ts';
+import { featureFamily } from '../../../client/keys/feature-keys.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
+import { present } from '../../../client/ranges/instant.ts';
 import { asking, UntracedPage } from '../../../client/ranges/page-call.ts';
+import { Pager } from '../../../client/ranges/pages.ts';
+import { select } from '../../../client/ranges/selector.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { addNames } from '../../../client/wire/messages/fields.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
@@ -139,3 +143,69 @@ it('a watch of some keys reports only those within its range', () =>
     const { rows } = await asking(router, {})({ route: { partition: 0, detour: null }, isWatch: true, compose });
     expect(unpackRows(rows)).toEqual([a, versions[0], expect.anything()]);
   }));
+
+it('names a field that migrate passes on and the schema strips', () =>
+  run(async ({ db, sleep }) => {
+    const migrate = ({ title, ...rest }) => ({ ...rest, subject: title });
+    const [warnings, ticket] = [warningsOf(db), space('ticket', z.object({ subject: z.string() }), { migrate })];
+    await db.set(['ticket', 1], { title: 'a', rare: 1 });
+    await db.set(ticket(1), await db.get(ticket(1)));
+    await sleep(500);
+    expect(warnings).toEqual([expect.stringContaining('declare: rare.')]);
+  }));
+
+it('a writer without rights on indexes learns of those of its space, and of nothing else', () =>
+  run(
+    async ({ db: admin, cluster, sleep }) => {
+      const db = await cluster.connect({ user: 'ann' });
+      const [warnings, router] = [warningsOf(db), routerOf(db)];
+      await db.set(tickets()('own', 1), { a: 'a' });
+      await sleep(500);
+      expect(warnings).toEqual([]);
+      await admin.reindex(space('ticket', z.object({ a: z.string() }), { by: { a: ({ a }) => a } }));
+      await db.set(tickets()('own', 2), { a: 'b' });
+      await sleep(500);
+      expect(warnings).toEqual([expect.stringContaining('is written without the')]);
+
+      const ask = (question) =>
+        asking(router, {})({ ...question, compose: (...all) => addNames(question.compose(...all), { indexCheck: true }) });
+      const entries = [['ticket'], ['ticket', 'a']].map((parts) => ({ startsWith: [featureFamily('index', ...parts)] }));
+      for (const selector of [...entries, [featureFamily('index', 'tick')], ['ticket']]) {
+        const { range } = select(selector, router.view.partitions);
+        const pager = new Pager(router, ask, { range, moment: present, flags: 0, isUrgent: true });
+        await expect(pager.next(10)).rejects.toMatchObject({ code: 'not-allowed' });
+      }
+    },
+    { roles: { clerk: { read: [['ticket', 'own']], write: [['ticket', 'own']] } }, users: { ann: ['clerk'] } },
+  ));
+
+it('with an older node, such a writer says once that it cannot check for indexes', () =>
+  run(
+    async ({ cluster, sleep }) => {
+      const db = await cluster.connect({ user: 'ann' });
+      const warnings = warningsOf(db);
+      vi.spyOn(routerOf(db), 'hasMemberBelow').mockReturnValue(true);
+      for (const id of [1, 2, 3]) await db.set(tickets()(id), {});
+      await sleep(500);
+      expect(warnings).toEqual([expect.stringContaining('not checked for built indexes')]);
+    },
+    { roles: { clerk: { read: [['ticket']], write: [['ticket']] } }, users: { ann: ['clerk'] } },
+  ));
+
+it('the keys of a watch never widen what its user may read, even if they are malformed', () =>
+  run(
+    async ({ db, cluster }) => {
+      const [router, versions] = [routerOf(await cluster.connect({ user: 'ann' })), []];
+      for (const name of 'ab') versions.push((await db.set([name], 1)).version);
+      const [a, b] = [encodeKey(['a']), encodeKey(['b'])];
+      const watch = (to, keys) => {
+        const rest = [a, to, 0, router.view.partitions, versions[0] - 1, null, 0, null];
+        const compose = (...head) => addNames([Tag.watch, ...head, ...rest] as Watch, { upTo: versions[1], keys });
+        return asking(router, {})({ route: { partition: 0, detour: null }, isWatch: true, compose });
+      };
+      for (const keys of [[b], [a, a, b], [], b, null, [1, null, [b], '', '\xff', a], Array(1_001).fill(b)])
+        expect(unpackRows((await watch(`${a}\xff`, keys)).rows)).toEqual([a, versions[0], expect.anything()]);
+      await expect(watch(`${b}\xff`, [a])).rejects.toMatchObject({ code: 'not-allowed' });
+    },
+    { roles: { clerk: { read: [['a']] } }, users: { ann: ['clerk'] } },
+  ));
