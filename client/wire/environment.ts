@@ -41,6 +41,9 @@ export interface Environment {
 
   /** Tells whoever writes the program of what looks like a mistake in it. */
   warn?(message: string): void;
+
+  /** Runs the action if the process exits before it is cancelled. The action can still warn. */
+  atExit?(action: () => void): Timer;
 }
 
 /** What a program can do, as others have to know. */

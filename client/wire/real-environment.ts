@@ -39,7 +39,8 @@ export function realEnvironment(tls?: TlsDialing, lookup?: DialOptions['lookup']
     },
     defer: runLater,
     scrypt,
-    warn: (message: string) => process.emitWarning(message, 'DtpWarning'),
+    warn,
+    atExit,
   };
   const doors = (isIdle: boolean): Environment => ({
     ...common,
@@ -79,4 +80,28 @@ function stillborn(reason: string): Connection {
   };
   runLater(() => connection.onClose(reason));
   return connection;
+}
+
+const exitActions = new Set<() => void>();
+
+/** It also runs the actions that these add. */
+function runExitActions(): void {
+  for (const action of exitActions) action();
+}
+
+function atExit(action: () => void): Timer {
+  if (exitActions.size === 0) process.on('exit', runExitActions);
+  exitActions.add(action);
+  return {
+    cancel() {
+      if (exitActions.delete(action) && exitActions.size === 0) process.off('exit', runExitActions);
+    },
+  };
+}
+
+/** `process.exit` skips the tick that `process.emitWarning` waits for. */
+function warn(message: string): void {
+  const fallback = atExit(() => process.emit('warning', Object.assign(new Error(message), { name: 'DtpWarning' })));
+  process.nextTick(() => fallback.cancel());
+  process.emitWarning(message, 'DtpWarning');
 }

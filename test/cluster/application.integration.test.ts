@@ -91,3 +91,25 @@ it.each(moments)('the client works with fake timers enabled %s it is loaded', as
   );
   expect(output).toBe('0 3 deadline-exceeded');
 });
+
+it.each([
+  ['is silent after a few correct writes', `for (let i = 1; i < 50; i++) await db.set(row(i), {});`, /^0 $/],
+  ['names the field that its last write erases', `await db.set(row(0), {});`, /^0 DtpWarning.* declare: rare\.[^\n]*$/],
+  ['prints a warning of the same tick', `void db.set(row(0), await db.get(row(0)));`, /declare: rare/],
+  [
+    'says that many writes are unchecked',
+    `await fill(); await fill();`,
+    /^0 DtpWarning.* not checked .*db\.close[^\n]*$/,
+  ],
+  ['is silent after many writes and close', `await fill(); await fill(); await db.close();`, /^0 $/],
+])('a program that calls process.exit %s', async (name, writes, expected) => {
+  const output = await run(`
+    const [{ space }, { z }] = [await import(${JSON.stringify(client)}), await import('zod')];
+    process.on('warning', (warning) => console.log(String(warning)));
+    const [db, row] = [await connect({ nodes }), space('${name}', z.object({}))];
+    const fill = () => db.setMany(Array.from({ length: 300 }, (_, i) => [row(i + 1), {}]));
+    await db.set([...row(0)], { rare: 1 });
+    ${writes}
+    process.exit();`);
+  expect(output).toMatch(expected);
+});

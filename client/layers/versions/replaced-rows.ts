@@ -1,4 +1,4 @@
-/** Reads from the history, in batches, the rows that committed writes have replaced. No write waits for that. */
+/** Reads from the history, in batches, the rows that committed writes have replaced. Only the first writes wait for that. */
 import type { Router } from '../../connection/routing.ts';
 import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
 import { UntracedPage, type Ask } from '../../ranges/page-call.ts';
@@ -32,11 +32,13 @@ type Reads = Map<Version, Map<EncodedKey, BlindWrite>>;
 interface Batch {
   readonly reads: Reads;
   readonly timer: Timer;
+  readonly exit: Timer | undefined;
   writes: number;
   bytes: number;
 }
 
 const batchMs = 50;
+const early = { writes: 100, waitMsMax: 250 } as const;
 /** Larger commits are worth a request each. */
 const writesPerRequest = 20;
 /** Bounds the memory if writes outrun the reads. */
@@ -55,6 +57,7 @@ export class ReplacedRows {
   readonly #ask: Ask = (question) => new LastRead(this.#router, question, {}).begin();
   #batch: Batch | undefined;
   #waitingBytes = 0;
+  #earlyWrites = 0;
   #mayWatch = true;
   #reading: Promise<unknown> = Promise.resolve();
 
@@ -84,13 +87,33 @@ export class ReplacedRows {
     return this.#reading;
   }
 
+  /**
+   * What a call awaits after adding its writes, if they are among the first, so that a short script may exit at once. A read beside
+   * the write would not do, because the write often overtakes it.
+   */
+  earlyCheck(deadlineAtMs = Infinity): Promise<void> | undefined {
+    if (this.#earlyWrites >= early.writes || this.#waitingBytes === 0) return undefined;
+    this.#earlyWrites += this.#batch?.writes ?? limits.transactionKeysMax;
+    return new Promise((resolve) => {
+      const waitMs = Math.max(0, Math.min(early.waitMsMax, deadlineAtMs - this.#router.nowMs()));
+      const timer = this.#router.later(waitMs, resolve);
+      void this.flush().then(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
+  }
+
   #newBatch(): Batch {
     const router = this.#router;
     router.shutdown.lastReads.add(this);
-    return { reads: new Map(), timer: router.later(batchMs, () => void this.flush()), writes: 0, bytes: 0 };
+    const exit = router.environment.atExit?.(() =>
+      this.#handlers.failed(new Error('The process has exited without awaiting db.close().')),
+    );
+    return { reads: new Map(), timer: router.later(batchMs, () => void this.flush()), exit, writes: 0, bytes: 0 };
   }
 
-  async #read({ reads, writes, bytes }: Batch): Promise<void> {
+  async #read({ reads, exit, writes, bytes }: Batch): Promise<void> {
     const [router, ask] = [this.#router, this.#ask];
     try {
       const areMany = reads.size > 2 + writes / writesPerRequest;
@@ -107,6 +130,7 @@ export class ReplacedRows {
     } catch (error) {
       this.#handlers.failed(error);
     } finally {
+      exit?.cancel();
       this.#waitingBytes -= bytes;
       if (this.#waitingBytes === 0) router.shutdown.lastReads.delete(this);
     }

@@ -24,6 +24,7 @@ it('close ends the calls of the program at once, and every close waits for the c
   run(async ({ db: other, cluster }) => {
     const db = await cluster.connect();
     const warnings = warningsOf(db);
+    await fill(db, tickets());
     await db.set(['ticket', 299], { rare: 1 });
     await fill(db, tickets());
     const earlier = db.transaction(async (tx) => tx.set('earlier', await Promise.resolve(1)));
@@ -168,8 +169,13 @@ it('a writer without rights on indexes learns of those of its space, and of noth
       expect(warnings).toEqual([expect.stringContaining('is written without the')]);
 
       const ask = (question) =>
-        asking(router, {})({ ...question, compose: (...all) => addNames(question.compose(...all), { indexCheck: true }) });
-      const entries = [['ticket'], ['ticket', 'a']].map((parts) => ({ startsWith: [featureFamily('index', ...parts)] }));
+        asking(
+          router,
+          {},
+        )({ ...question, compose: (...all) => addNames(question.compose(...all), { indexCheck: true }) });
+      const entries = [['ticket'], ['ticket', 'a']].map((parts) => ({
+        startsWith: [featureFamily('index', ...parts)],
+      }));
       for (const selector of [...entries, [featureFamily('index', 'tick')], ['ticket']]) {
         const { range } = select(selector, router.view.partitions);
         const pager = new Pager(router, ask, { range, moment: present, flags: 0, isUrgent: true });
@@ -209,3 +215,25 @@ it('the keys of a watch never widen what its user may read, even if they are mal
     },
     { roles: { clerk: { read: [['a']] } }, users: { ann: ['clerk'] } },
   ));
+
+it.each([
+  ['set', (db, key) => db.set(key, {})],
+  ['transaction', (db, key) => db.transaction((tx) => tx.set(key, {}))],
+])('only an early %s waits for its check, and not for long', (_, write) =>
+  run(async ({ db }) => {
+    const [warnings, ticket, router] = [warningsOf(db), tickets(), routerOf(db)];
+    await db.set(['ticket', 1], { rare: 1 });
+    await write(db, ticket(1));
+    expect(warnings).toEqual([expect.stringContaining('declare: rare.')]);
+    const begin = vi.spyOn(UntracedPage.prototype, 'begin').mockReturnValue(new Promise(() => {}));
+    onTestFinished(() => begin.mockRestore());
+    const durationMs = async () => {
+      const startMs = router.nowMs();
+      await write(db, ticket(1));
+      return router.nowMs() - startMs;
+    };
+    expect(await durationMs()).toBeLessThan(400);
+    await fill(db, ticket);
+    expect(await durationMs()).toBeLessThan(200);
+  }),
+);
