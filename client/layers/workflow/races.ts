@@ -13,7 +13,7 @@ interface Channel {
   /** The turn of the last receive or restart. */
   askedIn: number;
   /** The last signal, unless it is in doubt. It stands for those that led to it. */
-  last?: { readonly step: Step; readonly turn: number; hasSequel: boolean } | undefined;
+  last?: { readonly step: Step; readonly turn: number } | undefined;
 }
 
 export class Races {
@@ -43,7 +43,7 @@ export class Races {
     if (channel === undefined) return;
     const [state, { turn }] = [this.#stateOf(channel), this.#names];
     if (state.receives > 0) this.doubts.set(step.label, { channel, turn });
-    else state.last = { step, turn, hasSequel: false };
+    else state.last = { step, turn };
   }
 
   /** A restart asks for all channels, because it keeps their unread signals. */
@@ -53,14 +53,9 @@ export class Races {
       const { last } = state;
       state.receives++;
       state.askedIn = this.#names.turn;
-      if (last === undefined) continue;
-      if (this.#names.descends(state.askedIn, last.turn)) last.hasSequel = true;
-      else {
-        // A branch that collects signals until `wf.race` stops it has finished with this one.
-        if (!(last.hasSequel && isLoser(last.step.branch)))
-          this.doubts.set(last.step.label, { channel, turn: last.turn });
-        state.last = undefined;
-      }
+      if (last === undefined || this.#names.descends(state.askedIn, last.turn)) continue;
+      this.doubts.set(last.step.label, { channel, turn: last.turn });
+      state.last = undefined;
     }
   }
 

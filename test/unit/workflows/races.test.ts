@@ -45,8 +45,15 @@ it.each([
   ],
   [
     'wf.race that collects signals',
+    undefined,
+    (wf) => wf.race([() => helper(wf).then(() => helper(wf)), () => pause(wf)]).then(() => next(wf)),
+  ],
+  [
+    'a loop around wf.race',
     1,
-    twice((wf) => wf.race([() => helper(wf).then(() => helper(wf)), () => pause(wf)])),
+    twice(async (wf) => {
+      for (let i = 0; i < 2; i++) await wf.race([() => helper(wf), () => pause(wf)]);
+    }),
   ],
   [
     'wf.race that interrupts its handling',
