@@ -66,12 +66,12 @@ export function omissionOf(key: Key, before: Uint8Array, after: Uint8Array): Omi
   return { stored, visible: output.value, fields: stripped, passed };
 }
 
-/** Undefined for a row that no function can convert, whose replacement is its repair. */
+/** Undefined for a row that no function can convert, whose replacement is its repair. Without a version it throws, and the write warns. */
 function inputOf(key: Key, validator: Validator, stored: Uint8Array): unknown {
   try {
     return validator.inputFor(key, convertedOf(key, stored));
   } catch (error) {
-    if (error instanceof DtpError || validator.hasMigrate) return undefined;
+    if (spaceOf(key)?.versioning !== undefined && (error instanceof DtpError || validator.hasMigrate)) return undefined;
     throw error;
   }
 }

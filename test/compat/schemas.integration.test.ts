@@ -43,7 +43,7 @@ it('on nodes of 0.5.0, only a write that erases a field warns, also if that was 
   const db = await world.settle(cluster.connect('c1', {}, connect));
   const [warnings, ticket] = [warningsOf(db), space('ticket', z.object({}))];
   const write = async () => {
-    await Promise.all(Array.from({ length: 160 }, (_, i) => db.set(ticket(i % 20), {})));
+    await Promise.all(Array.from({ length: 60 }, (_, i) => db.set(ticket(i % 20), {})));
     await db.set(['ticket', 1], { rare: 1 });
     await db.set(ticket(1), {});
     await db.close();

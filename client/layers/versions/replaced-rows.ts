@@ -1,4 +1,4 @@
-/** Reads from the history, in batches, the rows that committed writes have replaced. Only the first writes wait for that. */
+/** Reads from the history, in batches, the rows that committed writes have replaced. No write waits for that. */
 import type { Router } from '../../connection/routing.ts';
 import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
 import { UntracedPage, type Ask } from '../../ranges/page-call.ts';
@@ -38,7 +38,6 @@ interface Batch {
 }
 
 const batchMs = 50;
-const early = { writes: 100, waitMsMax: 250 } as const;
 /** Larger commits are worth a request each. */
 const writesPerRequest = 20;
 /** Bounds the memory if writes outrun the reads. */
@@ -57,7 +56,6 @@ export class ReplacedRows {
   readonly #ask: Ask = (question) => new LastRead(this.#router, question, {}).begin();
   #batch: Batch | undefined;
   #waitingBytes = 0;
-  #earlyWrites = 0;
   #mayWatch = true;
   #reading: Promise<unknown> = Promise.resolve();
 
@@ -85,23 +83,6 @@ export class ReplacedRows {
     batch?.timer.cancel();
     if (batch !== undefined) this.#reading = Promise.allSettled([this.#reading, this.#read(batch)]).then(() => {});
     return this.#reading;
-  }
-
-  /**
-   * What a call awaits after adding its writes, if they are among the first, so that a short script may exit at once. A read beside
-   * the write would not do, because the write often overtakes it.
-   */
-  earlyCheck(deadlineAtMs = Infinity): Promise<void> | undefined {
-    if (this.#earlyWrites >= early.writes || this.#waitingBytes === 0) return undefined;
-    this.#earlyWrites += this.#batch?.writes ?? limits.transactionKeysMax;
-    return new Promise((resolve) => {
-      const waitMs = Math.max(0, Math.min(early.waitMsMax, deadlineAtMs - this.#router.nowMs()));
-      const timer = this.#router.later(waitMs, resolve);
-      void this.flush().then(() => {
-        timer.cancel();
-        resolve();
-      });
-    });
   }
 
   #newBatch(): Batch {

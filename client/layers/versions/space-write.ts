@@ -123,9 +123,9 @@ class SpaceWrite extends WriteCall {
 
   protected override succeed(written: Written | PromiseLike<Written>): void {
     if (!this.#isRepeated) this.#queued?.committed(this.#kind, written);
-    if (!this.#isUnchecked || !('version' in written)) return super.succeed(written);
-    checkCommitted(this.router, this.#writer, { key: this.#key, value: this.#value as Uint8Array }, written.version);
-    super.succeed(this.#writer.replacedRows?.earlyCheck(this.deadlineAtMs)?.then(() => written) ?? written);
+    if (this.#isUnchecked && 'version' in written)
+      checkCommitted(this.router, this.#writer, { key: this.#key, value: this.#value as Uint8Array }, written.version);
+    super.succeed(written);
   }
 
   protected override fail(error: unknown): void {

@@ -1,6 +1,6 @@
 /**
  * Warns of the writes that lose something: those without a version that erase a stored field, and those that leave out a built
- * index of a space without a version in force.
+ * index of a space without a version in force. No write waits for these checks.
  */
 import type { Router } from '../../connection/routing.ts';
 import type { UndeclaredField } from '../../formats/declared-fields.ts';
@@ -13,6 +13,7 @@ import type { Validator } from '../../keys/schema.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { warnOfMissingIndex } from '../../ranges/index-warnings.ts';
 import type { Attempt } from '../../transaction/attempt.ts';
+import { GetCall } from '../../transaction/single.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Value, Version } from '../../wire/messages/transaction.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
@@ -23,6 +24,16 @@ import { writerOf, type SpaceWriter } from './writer.ts';
 const intervalMs = 1_000;
 /** These writes of a handle are checked too, so that a short script gets its warning. */
 const earlyChecks: ReadonlySet<number> = new Set([1, 2, 3, 4, 8, 16, 32]);
+
+/** A handle also reads the rows before its first writes, so that a script gets its warning even if it exits without `db.close`. */
+const sampledWrites = 32;
+
+/** The application has not made this call, so it is not traced. */
+class SampleRead extends GetCall<Value> {
+  protected override get traceSubject(): null {
+    return null;
+  }
+}
 
 /**
  * Call it for every change through a definition. `value` is null unless the change replaces the value. `seen` is its old one.
@@ -43,6 +54,7 @@ export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value:
     hasFields(space);
   if ((claim !== 0 && !needsRow) || space.beforeWrite !== undefined || space.isOfGateway === true) return false;
   const nowMs = router.nowMs();
+  if (needsRow && count <= sampledWrites) void sampleRow(router, key, value);
   if (claim === 0 && (nowMs >= writer.checkedAtMs + intervalMs || earlyChecks.has(count))) {
     writer.checkedAtMs = nowMs;
     checkIndexes(router, space, key).catch(ignore);
@@ -99,17 +111,12 @@ export function checkAfterCommit(
   const writes = uncheckedWrites.get(attempt) ?? [];
   if (writes.push(write) > 1) return;
   uncheckedWrites.set(attempt, writes);
-  attempt.afterOutcome(async (outcome) => {
+  attempt.afterOutcome((outcome) => {
     if (outcome.kind === 'retry' || outcome.kind === 'failed') return;
     const version = outcome.kind === 'committed' ? outcome.version : undefined;
-    if (version === undefined) return writes.forEach(({ key }) => warnOfUnchecked(router, key));
-    const writers = new Set<SpaceWriter>();
-    for (const each of writes) {
-      const writer = writerOf(router, spaceOf(each.key) as SpaceDefinition);
-      checkCommitted(router, writer, each, version);
-      writers.add(writer);
-    }
-    await Promise.all([...writers].flatMap(({ replacedRows }) => replacedRows?.earlyCheck() ?? []));
+    for (const each of writes)
+      if (version === undefined) warnOfUnchecked(router, each.key);
+      else checkCommitted(router, writerOf(router, spaceOf(each.key) as SpaceDefinition), each, version);
   });
 }
 
@@ -159,6 +166,15 @@ export function warnOfErasedFields(router: Router, key: Key, value: Uint8Array, 
     `A write of ${inspect(key)} erases stored fields that the schema of space ${inspect(space.name)} does not declare: ` +
       `${fields}. Other fields may be erased without a further warning. ${advice}`,
   );
+}
+
+/** Another write can come between this read and the write, so it does not replace the check after the commit. */
+async function sampleRow(router: Router, key: Key, value: Uint8Array): Promise<void> {
+  try {
+    warnOfErasedFields(router, key, value, await new SampleRead(router, key, {}, (_, stored) => stored).begin());
+  } catch (error) {
+    if (isRefusal(error)) readFailed(router, key, error);
+  }
 }
 
 async function checkIndexes(router: Router, space: SpaceDefinition, key: Key): Promise<void> {

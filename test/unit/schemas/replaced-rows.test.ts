@@ -24,7 +24,6 @@ it('close ends the calls of the program at once, and every close waits for the c
   run(async ({ db: other, cluster }) => {
     const db = await cluster.connect();
     const warnings = warningsOf(db);
-    await fill(db, tickets());
     await db.set(['ticket', 299], { rare: 1 });
     await fill(db, tickets());
     const earlier = db.transaction(async (tx) => tx.set('earlier', await Promise.resolve(1)));
@@ -216,24 +215,14 @@ it('the keys of a watch never widen what its user may read, even if they are mal
     { roles: { clerk: { read: [['a']] } }, users: { ann: ['clerk'] } },
   ));
 
-it.each([
-  ['set', (db, key) => db.set(key, {})],
-  ['transaction', (db, key) => db.transaction((tx) => tx.set(key, {}))],
-])('only an early %s waits for its check, and not for long', (_, write) =>
-  run(async ({ db }) => {
-    const [warnings, ticket, router] = [warningsOf(db), tickets(), routerOf(db)];
+it('replacing a row for which migrate throws is done, and warns', () =>
+  run(async ({ db: other, cluster }) => {
+    const db = await cluster.connect();
+    const warnings = warningsOf(db);
+    const ticket = space('ticket', z.object({ a: z.string() }), { migrate: (old) => ({ a: old.b.trim() }) });
     await db.set(['ticket', 1], { rare: 1 });
-    await write(db, ticket(1));
-    expect(warnings).toEqual([expect.stringContaining('declare: rare.')]);
-    const begin = vi.spyOn(UntracedPage.prototype, 'begin').mockReturnValue(new Promise(() => {}));
-    onTestFinished(() => begin.mockRestore());
-    const durationMs = async () => {
-      const startMs = router.nowMs();
-      await write(db, ticket(1));
-      return router.nowMs() - startMs;
-    };
-    expect(await durationMs()).toBeLessThan(400);
-    await fill(db, ticket);
-    expect(await durationMs()).toBeLessThan(200);
-  }),
-);
+    await db.set(ticket(1), { a: 'new' });
+    await db.close();
+    expect(await other.get(ticket(1))).toEqual({ a: 'new' });
+    expect(warnings).toEqual([expect.stringContaining('a replaced row could not be read')]);
+  }));

@@ -270,8 +270,7 @@ describe('without a version, a write names an erased field', () => {
     run(async ({ cluster }) => {
       const db = await cluster.connect();
       const [warnings, rows] = [warningsOf(db), space('ticket', z.object({ a: text }))];
-      // The first call waits for its check.
-      for (let i = 0; i < 2; i++) await db.setMany(ids(300).map((i) => [rows(i), {}]));
+      await db.setMany(ids(300).map((i) => [rows(i), {}]));
       for (const node of cluster.nodes) cluster.crash(node);
       await db.close();
       expect(warnings).toEqual([expect.stringMatching(/not checked .* A read failed with closed/)]);
