@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { mariadbPool, postgresPool, SqlServers } from '../../bench/participants/sql-servers.ts';
 import { open } from '../../client/index.ts';
 import { http, TryRefused, xaService } from '../../client/participants/http.ts';
@@ -274,6 +274,27 @@ it('Prisma Migrate sees no drift, and a marker table keeps its identity when it 
   await pool.query('ALTER TABLE dtp_branches SET SCHEMA dtp_markers');
   await older.pending('dtp_');
   expect(await older.identity()).toBe(identity);
+});
+
+it('a marker table that is moved while recovery looks for it is not created again', async () => {
+  const { participant } = target('postgres');
+  const identity = await participant.identity();
+  const { prototype } = requireLibrary('pg').Client;
+  const { query } = prototype;
+  const spy = vi.spyOn(prototype, 'query').mockImplementation(function (text, ...rest) {
+    const result = query.call(this, text, ...rest);
+    if (!String(text).includes('FROM pg_class WHERE oid =')) return result;
+    spy.mockRestore();
+    return result.finally(() => admin.postgres.query('ALTER TABLE dtp_markers.dtp_branches SET SCHEMA public'));
+  });
+  await Promise.allSettled([participant.pending('dtp_')]);
+  await eventually(
+    'it is moved',
+    async () => (await admin.postgres.query("SELECT to_regclass('public.dtp_branches') AS t")).rows[0].t !== null,
+  );
+  await participant.pending('dtp_');
+  expect(await participant.identity()).toBe(identity);
+  await admin.postgres.query('ALTER TABLE dtp_branches SET SCHEMA dtp_markers');
 });
 
 describe.each(['session', 'transaction'])('PgBouncer in %s mode', (database) => {

@@ -53,9 +53,10 @@ export class Markers {
 
   /** Creates the table if necessary, and resolves to its identity. */
   async setUp(): Promise<string> {
-    if (this.#tables.isDefault && (!this.#tables.own.includes('.') || (await this.#find()) === undefined))
-      await this.#chooseDefault();
-    const table = (await this.#find()) ?? (await this.#exclusively(this.#definition).then(() => this.#find()));
+    // A second search could miss a table that has just been moved, which would then be created again with another identity.
+    const known = this.#tables.own.includes('.') ? await this.#find() : undefined;
+    if (this.#tables.isDefault && known === undefined) await this.#chooseDefault();
+    const table = known ?? (await this.#find()) ?? (await this.#exclusively(this.#definition).then(() => this.#find()));
     this.#tables.own = table as string;
     const select = `SELECT ${identity} AS id FROM ${table} WHERE ${isIdentity}`;
     let [found] = await this.#run(select);
