@@ -10,6 +10,7 @@ import { checkFlushes, Semisync } from './mysql/durability.ts';
 import { EngineCheck } from './mysql/engines.ts';
 import { ReservePool } from './mysql/pool.ts';
 import { inertText } from './mysql/reads.ts';
+import { cancelWaitingSchemaChanges } from './mysql/schema-changes.ts';
 import { Risks } from './risks.ts';
 import {
   identityPrefix,
@@ -240,8 +241,13 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     await this.#sendReplicated('COMMIT');
   }
 
-  /** The server frees a branch a moment after the named lock. If the user may not end the connection, `wait_timeout` does. */
   async detach(branch: string): Promise<void> {
+    await cancelWaitingSchemaChanges(this.#name, branch, (sql) => this.#rows(sql));
+    await this.#killHolder(branch);
+  }
+
+  /** The server frees a branch a moment after the named lock. If the user may not end the connection, `wait_timeout` does. */
+  async #killHolder(branch: string): Promise<void> {
     const name = literal(branch);
     const [[holder] = []] = await this.#rows(`SELECT IS_USED_LOCK(${name})`);
     const isKilled = holder !== undefined && (await this.#send(`KILL ${Number(holder)}`).then(Boolean, () => false));
@@ -251,7 +257,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   interrupt(branch: string): void {
     const kill = async (): Promise<void> => {
       const other = await this.#driver.connectForRecovery();
-      await other.detach(branch).finally(() => other.release());
+      await other.#killHolder(branch).finally(() => other.release());
     };
     // Otherwise the statement runs to its end, and is rolled back then.
     kill().catch(() => {});

@@ -96,16 +96,22 @@ describe.each([
     expect(await valueIn(kind)).toBe(4);
   });
 
-  it('recovers while a schema change of the marker table waits for the branch', async () => {
+  it.each(['dtp_branches', 'counters'])('recovers while a schema change of %s waits for the branch', async (table) => {
     await strand(kind.make(kind.pool()), { isConnected: kind === maria });
-    const change = kind.rows(kind === pg ? 'VACUUM FULL dtp_branches' : 'ALTER TABLE dtp_branches FORCE');
+    const rebuild = () => kind.rows(kind === pg ? `VACUUM FULL ${table}` : `/* deploy */ ALTER TABLE ${table} FORCE`);
+    const change = rebuild().then(
+      () => 'done',
+      ({ code }) => code,
+    );
     const waits =
       kind === pg
         ? 'SELECT FROM pg_locks WHERE NOT granted'
         : "SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock'";
     await eventually('the change waits', async () => (await kind.rows(waits)).length > 0);
     expect(await db.participants.recover(kind.make(kind.pool()))).toMatchObject({ ...clean, finished: { length: 1 } });
-    await change;
+    // MariaDB sometimes loses the branch's rows if the waiting statement goes on.
+    expect(await change).toBe(kind === pg ? 'done' : 'ER_QUERY_INTERRUPTED');
+    await rebuild();
     expect(await valueIn(kind)).toBe(1);
   });
 
