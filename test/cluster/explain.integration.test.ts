@@ -47,7 +47,7 @@ async function storyOfWrite(protocol: CommitProtocol): Promise<{ name: string; s
 
 describe('a committed write', () => {
   // DTP chooses its path by measured delays, so test/unit/commit/fast-path-story.test.ts checks its order in virtual time.
-  it.each<CommitProtocol>(['2pc', 'o2pc', '3pc'])('under %s: asked, prepared, voted when it was durable, decided, answered, applied', async (protocol) => {
+  it.each<CommitProtocol>(['2pc', 'o2pc', '3pc'])('under %s, its events are in the order of the protocol', async (protocol) => {
     const { name, story } = await storyOfWrite(protocol);
     expectCommitOrder(story, name, protocol);
   });
