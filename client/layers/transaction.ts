@@ -191,8 +191,8 @@ export class Transaction extends CoreTransaction {
     warnIfBypassed(router, key);
     if (space === undefined) return;
     const value = change.kind === 'write' ? change.value : null;
-    if (checkWrite(router, writerOf(router, space), key, value, seen))
-      checkAfterCommit(router, this.attempt(), { key, value: value as Uint8Array });
+    const unchecked = checkWrite(router, writerOf(router, space), key, value, seen);
+    if (unchecked !== undefined) checkAfterCommit(router, this.attempt(), unchecked);
     if (isIndexed(key) || !claimAtOnce(router, this, key, value, seen)) completeBeforeCommit(this.db, this, key);
   }
 

@@ -176,6 +176,13 @@ export class UntracedPage extends PageCall {
   }
 }
 
+/** One of `Shutdown.lastReads`. */
+export class LastRead extends UntracedPage {
+  override get outlivesClose(): boolean {
+    return true;
+  }
+}
+
 /**
  * A cluster's partition count never changes. A replacement cluster queried with the old count would return only some of
  * its keys.

@@ -44,6 +44,9 @@ export interface Environment {
 
   /** Runs the action if the process exits before it is cancelled. The action can still warn. */
   atExit?(action: () => void): Timer;
+
+  /** Until it is cancelled, runs the action whenever the process has nothing else to do. The action can start further work. */
+  beforeExit?(action: () => void): Timer;
 }
 
 /** What a program can do, as others have to know. */

@@ -41,6 +41,7 @@ export function realEnvironment(tls?: TlsDialing, lookup?: DialOptions['lookup']
     scrypt,
     warn,
     atExit,
+    beforeExit,
   };
   const doors = (isIdle: boolean): Environment => ({
     ...common,
@@ -82,22 +83,23 @@ function stillborn(reason: string): Connection {
   return connection;
 }
 
-const exitActions = new Set<() => void>();
-
-/** It also runs the actions that these add. */
-function runExitActions(): void {
-  for (const action of exitActions) action();
-}
-
-function atExit(action: () => void): Timer {
-  if (exitActions.size === 0) process.on('exit', runExitActions);
-  exitActions.add(action);
-  return {
-    cancel() {
-      if (exitActions.delete(action) && exitActions.size === 0) process.off('exit', runExitActions);
-    },
+/** All actions share one listener, which also runs those that are added meanwhile. */
+function actionsOn(event: 'exit' | 'beforeExit'): (action: () => void) => Timer {
+  const actions = new Set<() => void>();
+  const run = (): void => actions.forEach((action) => action());
+  return (action) => {
+    if (actions.size === 0) process.on(event, run);
+    actions.add(action);
+    return {
+      cancel() {
+        if (actions.delete(action) && actions.size === 0) process.off(event, run);
+      },
+    };
   };
 }
+
+const atExit = actionsOn('exit');
+const beforeExit = actionsOn('beforeExit');
 
 /** `process.exit` skips the tick that `process.emitWarning` waits for. */
 function warn(message: string): void {

@@ -20,6 +20,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { publishStates } from '../tenants/records.ts';
+import { repairLateWrites, timestampOfRows } from './late-writes.ts';
 import { entriesPlan, removeStale, repairRows, staleAmong, type Job } from './passes.ts';
 import { requireSameFunctions } from '../../schemas/functions/recorded.ts';
 
@@ -123,6 +124,7 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
       hasChangedState = true;
     }
     if (writes) forgetPlainWrites(router, space.name);
+    const since = writes && claim === undefined ? await timestampOfRows(job) : undefined;
     for await (const page of scan(router, rowsOfSpace(space), calls)) await repairRows(job, page);
     if (counts.rows === 0) job.afterStep();
     for (const index of space.indexes) {
@@ -135,6 +137,7 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
       forgetUse(router, space.name, index.name);
       noteUse(router, index);
     }
+    if (since !== undefined) await repairLateWrites(job, since);
     if (claim !== undefined) await takeTurn(db, space, claim, 'confirm');
     return reindexed();
   };

@@ -1,7 +1,7 @@
 /** Reads from the history, in batches, the rows that committed writes have replaced. No write waits for that. */
 import type { Router } from '../../connection/routing.ts';
 import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
-import { UntracedPage, type Ask } from '../../ranges/page-call.ts';
+import { LastRead, type Ask } from '../../ranges/page-call.ts';
 import { readEach } from '../../ranges/read-many.ts';
 import type { Timer } from '../../wire/environment.ts';
 import { DtpError } from '../../wire/errors.ts';
@@ -43,12 +43,6 @@ const writesPerRequest = 20;
 /** Bounds the memory if writes outrun the reads. */
 const waitingBytesMax = 64 * 1_024 * 1_024;
 const bytesPerWrite = 256;
-
-class LastRead extends UntracedPage {
-  override get outlivesClose(): boolean {
-    return true;
-  }
-}
 
 export class ReplacedRows {
   readonly #router: Router;

@@ -11,19 +11,14 @@ import type { Key } from '../../keys/keys.ts';
 import { omissionOf } from '../../keys/omitted-fields.ts';
 import type { Validator } from '../../keys/schema.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
-import { warnOfMissingIndex } from '../../ranges/index-warnings.ts';
 import type { Attempt } from '../../transaction/attempt.ts';
 import { GetCall } from '../../transaction/single.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Value, Version } from '../../wire/messages/transaction.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
-import { builtIndexes } from './built-indexes.ts';
+import { indexCheckOf, type IndexCheck } from './index-check.ts';
 import { ReplacedRows, type BlindWrite } from './replaced-rows.ts';
 import { writerOf, type SpaceWriter } from './writer.ts';
-
-const intervalMs = 1_000;
-/** These writes of a handle are checked too, so that a short script gets its warning. */
-const earlyChecks: ReadonlySet<number> = new Set([1, 2, 3, 4, 8, 16, 32]);
 
 /** A handle also reads the rows before its first writes, so that a script gets its warning even if it exits without `db.close`. */
 const sampledWrites = 32;
@@ -35,11 +30,25 @@ class SampleRead extends GetCall<Value> {
   }
 }
 
+export interface UncheckedWrite {
+  readonly writer: SpaceWriter;
+  readonly key: Key;
+  /** Null unless the replaced row must be read. */
+  readonly value: Value;
+  readonly indexCheck: IndexCheck | undefined;
+}
+
 /**
  * Call it for every change through a definition. `value` is null unless the change replaces the value. `seen` is its old one.
- * If it returns true, call `checkCommitted` once the change has committed.
+ * Pass its result to `checkCommitted` once the change has committed.
  */
-export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value: Value, seen: Value = null): boolean {
+export function checkWrite(
+  router: Router,
+  writer: SpaceWriter,
+  key: Key,
+  value: Value,
+  seen: Value = null,
+): UncheckedWrite | undefined {
   const space = spaceOf(key) as SpaceDefinition;
   const count = ++writer.writes;
   if (value !== null) warnOfErasedFields(router, key, value, space.indexes.length === 0 ? seen : null);
@@ -52,14 +61,11 @@ export function checkWrite(router: Router, writer: SpaceWriter, key: Key, value:
     space.stripped?.isExhausted === false &&
     writer.mayReadRows &&
     hasFields(space);
-  if ((claim !== 0 && !needsRow) || space.beforeWrite !== undefined || space.isOfGateway === true) return false;
-  const nowMs = router.nowMs();
+  if ((claim !== 0 && !needsRow) || space.beforeWrite !== undefined || space.isOfGateway === true) return undefined;
   if (needsRow && count <= sampledWrites) void sampleRow(router, key, value);
-  if (claim === 0 && (nowMs >= writer.checkedAtMs + intervalMs || earlyChecks.has(count))) {
-    writer.checkedAtMs = nowMs;
-    checkIndexes(router, space, key).catch(ignore);
-  }
-  return needsRow;
+  const indexCheck = claim === 0 ? indexCheckOf(router, writer, space.name) : undefined;
+  indexCheck?.beforeWrite(key);
+  return { writer, key, value: needsRow ? value : null, indexCheck };
 }
 
 function hasFields({ validator }: SpaceDefinition): boolean {
@@ -71,15 +77,20 @@ function hasFields({ validator }: SpaceDefinition): boolean {
   }
 }
 
-export function checkCommitted(router: Router, writer: SpaceWriter, write: BlindWrite, version: Version): void {
+/** `version` is undefined if the outcome is unknown. */
+export function checkCommitted(router: Router, write: UncheckedWrite, version: Version | undefined): void {
+  const { writer, key } = write;
+  write.indexCheck?.committed(key, version ?? Infinity);
+  if (write.value === null) return;
+  if (version === undefined) return warnOfUnchecked(router, key, 'The version of a commit is unknown.');
   writer.replacedRows ??= new ReplacedRows(router, {
-    found: ({ key, value }, before) => warnOfErasedFields(router, key, value, before),
-    failed: (error) => readFailed(router, write.key, error),
+    found: (each, before) => warnOfErasedFields(router, each.key, each.value, before),
+    failed: (error) => readFailed(router, key, error),
   });
-  if (writer.mayReadRows) writer.replacedRows.add(write, version);
+  if (writer.mayReadRows) writer.replacedRows.add(write as BlindWrite, version);
 }
 
-export function warnOfUnchecked(router: Router, key: Key, reason = 'The version of a commit is unknown.'): void {
+function warnOfUnchecked(router: Router, key: Key, reason: string): void {
   const space = spaceOf(key) as SpaceDefinition;
   writerOf(router, space).warnOnce(
     'unchecked',
@@ -101,12 +112,12 @@ function readFailed(router: Router, key: Key, error: unknown): void {
   );
 }
 
-const uncheckedWrites = new WeakMap<object, BlindWrite[]>();
+const uncheckedWrites = new WeakMap<object, UncheckedWrite[]>();
 
 export function checkAfterCommit(
   router: Router,
   attempt: Pick<Attempt<never>, 'afterOutcome'>,
-  write: BlindWrite,
+  write: UncheckedWrite,
 ): void {
   const writes = uncheckedWrites.get(attempt) ?? [];
   if (writes.push(write) > 1) return;
@@ -114,9 +125,7 @@ export function checkAfterCommit(
   attempt.afterOutcome((outcome) => {
     if (outcome.kind === 'retry' || outcome.kind === 'failed') return;
     const version = outcome.kind === 'committed' ? outcome.version : undefined;
-    for (const each of writes)
-      if (version === undefined) warnOfUnchecked(router, each.key);
-      else checkCommitted(router, writerOf(router, spaceOf(each.key) as SpaceDefinition), each, version);
+    for (const each of writes) checkCommitted(router, each, version);
   });
 }
 
@@ -176,20 +185,3 @@ async function sampleRow(router: Router, key: Key, value: Uint8Array): Promise<v
     if (isRefusal(error)) readFailed(router, key, error);
   }
 }
-
-async function checkIndexes(router: Router, space: SpaceDefinition, key: Key): Promise<void> {
-  const writer = writerOf(router, space);
-  if (writer.isCheckingIndexes) return;
-  writer.isCheckingIndexes = true;
-  const built = await builtIndexes(router, space.name).finally(() => (writer.isCheckingIndexes = false));
-  if (!writer.mayReadIndexes)
-    writer.warnOnce(
-      'unchecked indexes',
-      `Writes to space ${inspect(space.name)} are not checked for built indexes that its definition lacks. ` +
-        `That needs rights on the space, and with nodes of 0.5.0 or earlier also dtp role set --feature index:${space.name}.`,
-    );
-  for (const { name } of built)
-    if (!space.indexes.some((index) => index.name === name)) warnOfMissingIndex(router, key, name);
-}
-
-function ignore(): void {}

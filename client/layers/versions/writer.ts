@@ -48,9 +48,7 @@ export class SpaceWriter {
   /** When the handle last asked whether a migration has ended. */
   askedAtMs = -Infinity;
   /** For write-warnings.ts. */
-  checkedAtMs = -Infinity;
   replacedRows: ReplacedRows | undefined;
-  isCheckingIndexes = false;
   mayReadRows = true;
   mayReadIndexes = true;
   /** For build-notices.ts. */

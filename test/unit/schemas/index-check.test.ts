@@ -1,0 +1,67 @@
+/** A writer without a version that lacks an index, around the time of its build. */
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { space } from '../../../client/index.ts';
+import { LastRead } from '../../../client/ranges/page-call.ts';
+import { DtpError } from '../../../client/wire/errors.ts';
+import { run, warningsOf } from './programs.ts';
+
+const [old, user] = [space('user'), space('user', { by: { city: (u) => u.city } })];
+const row = { city: 'Oslo' };
+const warned = [expect.stringContaining('is written without the')];
+
+/** The writer is past its first writes, and has just checked. */
+const withWriter = (test) =>
+  run(async ({ db, cluster, sleep }) => {
+    const writer = await cluster.connect();
+    await writer.setMany(Array.from({ length: 40 }, (_, i) => [old(i), row]));
+    await test({ db, cluster, sleep, writer, warnings: warningsOf(writer) });
+  });
+
+it.each([
+  ['set', 'close'],
+  ['set', 'wait'],
+  ['transaction', 'close'],
+])('warns of a last %s just after the build (%s)', (call, end) =>
+  withWriter(async ({ db, writer, warnings, sleep }) => {
+    await db.reindex(user);
+    await (call === 'set' ? writer.set(old(50), row) : writer.transaction((tx) => tx.set(old(50), row)));
+    await (end === 'close' ? writer.close() : sleep(1_500));
+    expect(warnings).toEqual(warned);
+  }),
+);
+
+it('does not warn of writes that the build has covered', () =>
+  withWriter(async ({ db, writer, warnings }) => {
+    await db.reindex(user);
+    await writer.close();
+    expect(warnings).toEqual([]);
+  }));
+
+it.each([
+  [true, warned],
+  [false, [expect.stringContaining('got no answer')]],
+])('repeats a failed check, or reports it at the end (recovers: %s)', (recovers, expected) =>
+  withWriter(async ({ db, writer, warnings, sleep }) => {
+    await db.reindex(user);
+    await sleep(3_000);
+    const begin = vi.spyOn(LastRead.prototype, 'begin').mockRejectedValue(new DtpError('unavailable', 'No majority.'));
+    onTestFinished(() => begin.mockRestore());
+    await writer.set(old(50), row);
+    await sleep(3_000);
+    expect(warnings).toEqual([]);
+    if (recovers) begin.mockRestore();
+    await (recovers ? sleep(1_500) : writer.close());
+    expect(warnings).toEqual(expected);
+  }),
+);
+
+it('a build covers a row that was written behind its scan', () =>
+  withWriter(async ({ db, writer }) => {
+    await db.setMany(Array.from({ length: 300 }, (_, i) => [old(i), row]));
+    const warnings = warningsOf(db);
+    let writing;
+    const onProgress = () => void (writing ??= writer.set(['user', 0], { city: 'Bern' }));
+    expect(await db.reindex(user, { onProgress })).toMatchObject({ rows: 300, added: 301 });
+    expect(await db.count(user.by.city.equals('Bern'))).toBe(1);
+    expect(warnings).toContainEqual(expect.stringContaining('during db.reindex'));
+  }));
