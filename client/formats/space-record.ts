@@ -67,9 +67,9 @@ export interface RecordedFunction {
   readonly name: string;
   /**
    * Absent for an old function, and if only the name was confirmed or imported. `previous` is the version of the function before it,
-   * or 1. A function with hidden parts has a `token`, by which the process that has recorded it knows it.
+   * or 1.
    */
-  readonly hashes?: FunctionHashes & { readonly previous: number; readonly token?: string };
+  readonly hashes?: FunctionHashes & { readonly previous: number };
 }
 
 /** A copy of the state key of an index. */

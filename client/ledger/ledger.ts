@@ -83,7 +83,7 @@ export class Ledger {
       const page = await ask(this.#router, (request) => [Tag.ledgerHistory, request, encoded, from], options);
       for (const bytes of page.parts) {
         const entry = readEntry(new ByteReader(bytes, 'an entry'));
-        await checkValues(this.#router, [[spaceOf(key), entry.value]], options, true);
+        await checkValues(this.#router, [[spaceOf(key), entry.value]], options);
         const isExpiry = entry.kind === EntryKind.expiry;
         // A version that was committed while its prefix was being added may have two entries. So may an expiry at the
         // end of a restore.

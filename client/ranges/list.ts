@@ -81,14 +81,7 @@ export class Listing<R = Row> extends Rows<R> {
       lookup === undefined
         ? {
             isDone: () => pager.isDone,
-            page: (limit) =>
-              checkedPage(
-                router,
-                selection,
-                isFirst ? firstPage(limit) : pager.next(limit),
-                options,
-                moment !== present,
-              ),
+            page: (limit) => checkedPage(router, selection, isFirst ? firstPage(limit) : pager.next(limit), options),
             row,
           }
         : lookupSource(router, lookup, pager, moment === place ? present : moment, options);

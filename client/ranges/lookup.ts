@@ -31,7 +31,7 @@ import type { Pager } from './pages.ts';
 import { readAt, type Stored } from './point-read.ts';
 import { readMany } from './read-many.ts';
 import type { Row, RowOptions, RowSource } from './rows.ts';
-import { checkValues, needsValues } from '../schemas/functions/reads.ts';
+import { checkValues, needsCheck } from '../schemas/functions/reads.ts';
 
 /** A page of entries is small, but its rows may be large, and a transaction can read only 1,000 of them. */
 export const lookupPageRows = 100;
@@ -196,12 +196,11 @@ export function lookupSource(
       const isScan = page.isPoint !== true;
       if (isScan) await confirm(page);
       targets = await targetsOf(page);
-      if (needsValues(router, lookup.space, !isPresent))
+      if (needsCheck(router, lookup.space))
         await checkValues(
           router,
           [...targets.values()].map(({ value }) => [lookup.space, value]),
           options,
-          !isPresent,
         );
       if (isFirst && isPresent && isScan) await checkLookup(router, lookup, page.count === 0 && !isLocal());
       return page;

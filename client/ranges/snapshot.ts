@@ -90,7 +90,6 @@ export class Snapshot {
       this.#router,
       wanted.map(({ key, encoded }) => [spaceOf(key), found.get(encoded)?.value]),
       options,
-      true,
     );
     return wanted.map(({ key, encoded }) => decodeOf(key, found.get(encoded)?.value ?? null));
   }
@@ -102,7 +101,7 @@ export class Snapshot {
   async entry(key: Key, options: OperationOptions = {}): Promise<VersionedValue<unknown> | undefined> {
     checkOperationOptions(options);
     const { version, value } = await readAt(this.#router, this.#encode(key), this.#momentFor(options), options);
-    await checkValues(this.#router, [[spaceOf(key), value]], options, true);
+    await checkValues(this.#router, [[spaceOf(key), value]], options);
     return entryOf(key, version, value);
   }
 

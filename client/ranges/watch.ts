@@ -243,7 +243,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
   async #load(): Promise<void> {
     const since = this.#fetched.at;
     const calls = { signal: this.#options.signal, timeoutMs: this.#timeoutMs };
-    const page = await checkedPage(this.#router, this.#selection, this.#nextPage(), calls, true);
+    const page = await checkedPage(this.#router, this.#selection, this.#nextPage(), calls);
     if (page.hints !== undefined && page.at >= since) this.onHints?.(page.hints.map((key) => decodeParts(key)));
     this.#page = new RowReader(rowsOutside(page.rows, this.#gap));
     while (this.#page.hasRow && this.#page.version <= since) this.#page.advance();

@@ -200,7 +200,7 @@ async function fromBackup(backup: Backup, functions: IncomingFunctions, job: Job
       'To use it anyway, add --other-cluster',
     );
   await functions.addRecordsOf(backup);
-  await functions.admit(job.db, options.dryRun === true, options.otherCluster === true);
+  await functions.admit(job.db, options.dryRun === true);
   return restoreRows(backup, backup.manifest.instant, job);
 }
 

@@ -14,7 +14,6 @@ import { formatKey } from '../data/keys.ts';
 import { InputError } from '../exit-codes.ts';
 import { checkFunctions, needsCheck } from '../../schemas/functions/reads.ts';
 import { isOther, openFunctions, otherFunctionError } from '../../schemas/functions/recorded.ts';
-import { warnOfUnprovenFunctions } from '../../schemas/functions/warnings.ts';
 
 /**
  * The stored value as a migration would leave it, with its expiry. No later migration may come to store its defaults and the results of
@@ -63,7 +62,6 @@ export class DeletedFunctions {
     const record = this.#records.get(name);
     const other = record && openFunctions(space, record).find((each) => each.version > rowVersion && isOther(each));
     if (other !== undefined) throw otherFunctionError(space, other);
-    warnOfUnprovenFunctions(routerOf(this.#db), space, rowVersion);
     const missing = record && missingFunction(space, record, rowVersion);
     if (missing === undefined) return;
     throw new InputError(

@@ -12,10 +12,15 @@ import type { Database, Key } from '../../index.ts';
 import { decodeKey } from '../../keys/keys.ts';
 import { spaceNameOf, spaceOf, tenantSpaceNameOf } from '../../keys/space.ts';
 import type { Definitions } from '../../layers/definitions.ts';
-import { warnOfForeignRows } from '../../schemas/functions/warnings.ts';
 import { recordForTools } from '../../layers/versions/newest-version.ts';
 import { routerOf } from '../../router-of.ts';
-import { functionNamed, isOther, isSameName, nameOf, openFunctions } from '../../schemas/functions/recorded.ts';
+import {
+  functionNamed,
+  isOther,
+  isSameName,
+  openFunctions,
+  unconfirmedNameOf,
+} from '../../schemas/functions/recorded.ts';
 import { changeRecord } from '../../schemas/records.ts';
 import { featureRange } from '../../wire/placement/feature-range.ts';
 import { isTupleKey } from '../../wire/placement/tuple-keys.ts';
@@ -28,7 +33,7 @@ function namesIn(record: SpaceRecord, name: string, definitions?: Definitions): 
   const space = definitions?.spaces.get(name);
   const others = space === undefined ? [] : openFunctions(space, record).filter(isOther);
   const own = space?.versioning?.conversions.filter(({ version }) => !others.some((each) => each.version === version));
-  return [...new Set([...(record.functions ?? []).map((each) => each.name), ...(own ?? []).map(nameOf)])];
+  return [...new Set([...(record.functions ?? []).map((each) => each.name), ...(own ?? []).map(unconfirmedNameOf)])];
 }
 
 const versionOf = (name: string): number => functionNamed(name).version;
@@ -114,15 +119,12 @@ export class IncomingFunctions {
   }
 
   /** Rejects if the database or the definitions have other functions. Otherwise it records those that no definition will. */
-  async admit(db: Database, isDryRun: boolean, mayBeForeign = true): Promise<void> {
+  async admit(db: Database, isDryRun: boolean): Promise<void> {
     const unrecorded: string[] = [];
-    for (const [name, lists] of this.#lists) {
+    for (const name of this.#lists.keys()) {
       const record = await recordForTools(routerOf(db), name);
       if (record && this.#merged(name, record) && record.version === 0 && record.isTenant !== true)
         unrecorded.push(name);
-      const space = this.#definitions?.spaces.get(name) ?? { name };
-      if (mayBeForeign)
-        warnOfForeignRows(routerOf(db), space, record ?? noSpaceRecord, [...lists].join(' ').split(' '));
     }
     for (const name of isDryRun ? [] : unrecorded)
       await changeRecord(routerOf(db), name, (now) => this.#merged(name, now), { onlyNewFunctions: true });
@@ -148,7 +150,7 @@ export class IncomingFunctions {
         if (ours.length === 0) added.push(...theirs);
         else if (!theirs.some((name) => ours.some((each) => isSameName(name, each))))
           throw new InputError(
-            `rows of the space ${JSON.stringify(space)} were converted by another function for version ${version} than the one ` +
+            `rows of the space ${JSON.stringify(space)} were converted by a function for version ${version} that may differ from the one ` +
               'that is used here; nothing was written. If the rows are right for both functions, first run ' +
               `dtp migrate --definitions MODULE --accept-function ${theirs[0]}`,
             'refused',

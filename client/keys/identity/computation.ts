@@ -102,6 +102,8 @@ export class Computation {
   isComplete = true;
   /** The outer names in the function behind which something was left out that can change a result, unlike a log or a counter. */
   readonly hidden = new Set<string>();
+  /** The objects that contain what was left out. */
+  readonly hiddenIn: unknown[] = [];
   #part: string | undefined;
   readonly #root: object;
   readonly #scopes = new Map<object, Variables[] | undefined>();
@@ -199,7 +201,8 @@ export class Computation {
     );
   }
 
-  #hide(): void {
+  #hide(...holders: unknown[]): void {
+    this.hiddenIn.push(...holders);
     this.isComplete = false;
     this.hidden.add(this.#part ?? 'the function itself');
   }
@@ -212,10 +215,10 @@ export class Computation {
     if (builtIn !== undefined) return void this.code.push(builtIn);
     if (typeof value === 'function') return this.#function(value, depth);
     const content = depth < depthMax ? contentOf(value as object) : undefined;
-    if (content === undefined) this.#hide();
+    if (content === undefined) this.#hide(value);
     for (const [name, each] of content ?? []) {
       if (this.#isWritten({ owner: value, name: name as string, value: each })) {
-        this.#hide();
+        this.#hide(value);
         continue;
       }
       this.cases.add(Array.isArray(value) ? each : name);
@@ -228,10 +231,10 @@ export class Computation {
     if (isNative(fn) && /^\w+$/.test(fn.name)) return void this.code.push(`native ${fn.name}`);
     const source = sourceFor(fn);
     if (isNative(fn)) this.unreadable.add(fn);
-    if (source === undefined || (this.#isTooLarge && fn !== this.#root)) return this.#hide();
+    if (source === undefined || (this.#isTooLarge && fn !== this.#root)) return this.#hide(fn);
     const [{ whole, effects }, core] = [source, coreOf(fn, this.#helpersWrite)];
     this.isComplete &&= whole.tokens.length === core.tokens.length && this.#written.length === 0;
-    if (whole.usesThis || whole.isOpaque || whole.readsCaughtError) this.#hide();
+    if (whole.usesThis || whole.isOpaque || whole.readsCaughtError) this.#hide(fn, this.#root);
     for (const each of effects.fields) this.fields.add(each);
     for (const each of effects.compared) this.cases.add(each);
     for (const token of core.tokens) {
@@ -256,7 +259,7 @@ export class Computation {
       isLeftOut(steps) ||
       steps.some((step, i) => this.#mayChange(step, i === steps.length - 1))
     ) {
-      this.#hide();
+      this.#hide(...(isObject(value) ? steps.map((step) => step.value) : [fn]));
       return void this.code.push(
         'variable',
         ...steps.filter(({ owner }) => isLargeClass(owner)).map((step) => `.${step.name}`),

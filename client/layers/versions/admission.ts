@@ -8,15 +8,15 @@ import { requireCoverage } from '../../ranges/index-coverage.ts';
 import { present } from '../../ranges/instant.ts';
 import { routerOf } from '../../router-of.ts';
 import { indexesInForce, outdated, requireCompatible, requireKept } from '../../schemas/compatibility.ts';
-import { knownRecord, readRecord, recordFor } from '../../schemas/records.ts';
+import { knownRecord, lastStored, readRecord, recordFor } from '../../schemas/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { announceBuild, warnOfOwnBuild } from './build-notices.ts';
 import { builtIndexes } from './built-indexes.ts';
 import { isRecorded, recordIfEmpty } from './first-record.ts';
-import { warnOfUnprovenFunctions } from '../../schemas/functions/warnings.ts';
+import { refuseEarlyConversions } from '../../schemas/functions/reads.ts';
 import { writerOf, type Admission } from './writer.ts';
-import { mayWrite, openFunctions, recordForWrite } from '../../schemas/functions/recorded.ts';
+import { mayWrite, openFunctions, recordForWrite, warningsOfHiddenParts } from '../../schemas/functions/recorded.ts';
 
 const retryMs = 100;
 
@@ -76,8 +76,12 @@ async function decide(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?
     if (refusal !== undefined && (await readRecord(router, space.name)).version > 0) return decide(db, space);
     if (refusal !== undefined) throw refusal;
   } else if (record.version < version) requireKept(space, record.indexes, record.version);
-  if (openFunctions(space, record).length > 0) await recordForWrite(router, space, record);
-  warnOfUnprovenFunctions(router, space);
+  if (openFunctions(space, record).length > 0) {
+    await recordForWrite(router, space, record);
+    await refuseEarlyConversions(router, space);
+  }
+  for (const warning of warningsOfHiddenParts(space, lastStored(router, space.name)?.record ?? record))
+    writerOf(router, space).warnOnce(warning, warning);
   warnOfOwnBuild(router, space, record);
   announceBuild(router, space, record);
   const fields = fieldsTextOf(space);

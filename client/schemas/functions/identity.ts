@@ -1,7 +1,7 @@
 /** Describes a migration function for the record of its space, and compares it with a recorded one (docs/how-features-work.md). */
 import type { FunctionHashes, MadeUpRows } from '../../formats/space-record.ts';
 import { Computation, termsOf } from '../../keys/identity/computation.ts';
-import { hashOf, textOf } from '../../keys/identity/scopes.ts';
+import { hashOf, textOf, tokenOf } from '../../keys/identity/scopes.ts';
 import type { MigrationFunction } from '../../keys/versions.ts';
 import { Copier, unlessEndless } from './isolated-copy.ts';
 import { failed, Trial, unchanged, unknown } from './made-up-rows.ts';
@@ -46,6 +46,12 @@ class FunctionIdentity {
   /** The parts in which only the made-up rows can show an edit. */
   get hidden(): string[] {
     return [...this.#computation.hidden];
+  }
+
+  /** Equal only for the same hidden objects, and so only within a process. Undefined if nothing is hidden. */
+  get token(): string | undefined {
+    const { hiddenIn } = this.#computation;
+    return hiddenIn.length === 0 ? undefined : hashOf(hiddenIn.map(tokenOf)).slice(0, 8);
   }
 
   /** The part after the dot stands for what the code does not show. */

@@ -14,11 +14,18 @@ import { unpackRows } from '../../wire/messages/packed-rows.ts';
 import type { PackedRows } from '../../wire/messages/range-messages.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import { schemaVersionOf } from '../../wire/values/schema-version.ts';
-import { oldestRowOf } from '../compatibility.ts';
+import { outdated } from '../compatibility.ts';
 import { knownRecord, lastStored, readCopy, readLocalCopy } from '../records.ts';
-import { identityOf } from './identity.ts';
-import { isOther, mayWrite, openFunctions, otherFunctionError, type Finding } from './recorded.ts';
-import { useOf, warnOfUnprovenFunctions } from './warnings.ts';
+import {
+  howToConfirm,
+  isAlike,
+  isOther,
+  mayWrite,
+  nameOf,
+  openFunctions,
+  otherFunctionError,
+  type Finding,
+} from './recorded.ts';
 import { rowVersionOf } from '../../keys/row-version.ts';
 
 export type ReadCalls = OperationOptions & { readonly staleMs?: number | undefined };
@@ -29,16 +36,17 @@ const askEveryMs = 1_000;
 interface Memory {
   readonly nextRequests: Map<string, number>;
   readonly localCopies: Map<string, SpaceRecord>;
+  /** The version and space of each function that has converted a row before the handle found any in the record. */
+  readonly usedEarly: Set<string>;
 }
 
 const memories = new WeakMap<Router, Memory>();
 
 function memoryOf(router: Router): Memory {
-  if (!memories.has(router)) memories.set(router, { nextRequests: new Map(), localCopies: new Map() });
+  if (!memories.has(router))
+    memories.set(router, { nextRequests: new Map(), localCopies: new Map(), usedEarly: new Set() });
   return memories.get(router) as Memory;
 }
-
-const mayMisread = ({ likeness }: Finding): boolean => likeness !== 'alike';
 
 /** False if the handle may decode any row of the space at once. `isInstant`: the read is synchronous, so it spans no migration. */
 export function needsCheck(router: Router, space: SpaceDefinition | undefined, isInstant = false): boolean {
@@ -46,11 +54,6 @@ export function needsCheck(router: Router, space: SpaceDefinition | undefined, i
   const open = openFunctions(space, knownRecord(router, space.name) ?? noSpaceRecord);
   return isInstant ? !open.every(mayWrite) : open.length > 0;
 }
-
-/** `isPast`: the rows may be from before a migration that has finished, so no write would warn of a function's hidden parts. */
-export const needsValues = (router: Router, space: SpaceDefinition | undefined, isPast: boolean): boolean =>
-  needsCheck(router, space) ||
-  (isPast && space?.versioning?.conversions.some(({ convert }) => identityOf(convert).hidden.length > 0) === true);
 
 /** For rows that have been through the functions up to `last`. @throws (rejects with) DtpError `space-outdated`. */
 export async function checkFunctions(
@@ -60,7 +63,7 @@ export async function checkFunctions(
   calls: ReadCalls = {},
 ): Promise<void> {
   const openIn = (record: SpaceRecord = noSpaceRecord): Finding[] =>
-    openFunctions(space, record).filter((each) => each.version <= last && mayMisread(each));
+    openFunctions(space, record).filter((each) => each.version <= last && !isAlike(each));
   if (openIn(knownRecord(router, space.name)).length === 0) return;
   if ((calls.staleMs ?? 0) > 0) {
     // A local read must work without a majority, and any copy that has the functions will do.
@@ -92,7 +95,24 @@ async function checkConversion(
     // Below feature level 6, no space has a record.
     if (!(error instanceof DtpError) || error.code !== 'not-supported') throw error;
   }
-  for (const { version } of open) useOf(router, space).usedEarly.add(version);
+  for (const { version } of open) memoryOf(router).usedEarly.add(`${version} ${space.name}`);
+}
+
+/** Call it before a write: the application may still hold rows that other code than the recorded function has converted. */
+export async function refuseEarlyConversions(router: Router, space: SpaceDefinition): Promise<void> {
+  const earlyIn = (record: SpaceRecord = noSpaceRecord): Finding | undefined =>
+    openFunctions(space, record).find(
+      (each) => isOther(each) && memoryOf(router).usedEarly.has(`${each.version} ${space.name}`),
+    );
+  const early = earlyIn(lastStored(router, space.name)?.record) && earlyIn((await readCopy(router, space.name)).record);
+  if (early === undefined) return;
+  const [migration, name] = [early.version, nameOf(early)];
+  throw outdated(
+    space,
+    `its function for version ${migration} has converted rows for this process, and may differ from the one that has migrated them`,
+    `Restart the process. If both functions give the same values, you can instead ${howToConfirm(name)}`,
+    { migration, function: name },
+  );
 }
 
 /** What the nearest node's copy of the record leaves open. */
@@ -129,10 +149,10 @@ async function refuseAny(
 type Values = readonly (readonly [SpaceDefinition | undefined, unknown])[];
 
 /** Call it between reading values and decoding them. */
-export async function checkValues(router: Router, rows: Values, calls?: ReadCalls, isPast = false): Promise<void> {
+export async function checkValues(router: Router, rows: Values, calls?: ReadCalls): Promise<void> {
   const lastFunctions = new Map<SpaceDefinition, Set<number>>();
   for (const [space, value] of rows)
-    if (space !== undefined && value && needsValues(router, space, isPast))
+    if (space !== undefined && value && needsCheck(router, space))
       lastFunctions.set(
         space,
         (lastFunctions.get(space) ?? new Set<number>()).add(schemaVersionOf(value as Value).oldestReader),
@@ -140,10 +160,6 @@ export async function checkValues(router: Router, rows: Values, calls?: ReadCall
   for (const [space, versions] of lastFunctions) {
     await checkFunctions(router, space, Math.max(...versions), calls);
     await checkConversion(router, space, Math.min(...versions), calls);
-    const [use, record] = [useOf(router, space), lastStored(router, space.name)?.record];
-    if (record !== undefined) use.oldestRowRead = Math.min(use.oldestRowRead, oldestRowOf(record));
-    if (isPast && Math.min(...versions) < oldestRowOf(record ?? noSpaceRecord))
-      warnOfUnprovenFunctions(router, space, Math.min(...versions));
   }
 }
 
@@ -160,9 +176,8 @@ export function checkedPage<Page extends { readonly rows: PackedRows }>(
   { space, tenant }: { readonly space?: SpaceDefinition | undefined; readonly tenant?: SelectedTenant | undefined },
   reading: Promise<Page>,
   calls?: ReadCalls,
-  isPast = false,
 ): Promise<Page> {
-  if (![space, ...(tenant?.spaces.values() ?? [])].some((each) => needsValues(router, each, isPast))) return reading;
+  if (![space, ...(tenant?.spaces.values() ?? [])].some((each) => needsCheck(router, each))) return reading;
   return reading.then(async (page) => {
     const cells = unpackRows(page.rows);
     const spaceAt = (i: number): SpaceDefinition | undefined =>
@@ -171,7 +186,6 @@ export function checkedPage<Page extends { readonly rows: PackedRows }>(
       router,
       Array.from({ length: cells.length / 3 }, (_, i) => [spaceAt(3 * i), cells[3 * i + 2]] as const),
       calls,
-      isPast,
     );
     return page;
   });

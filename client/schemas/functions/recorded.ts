@@ -1,7 +1,6 @@
 /** Keeps two migration functions from sharing a version number: the record has the function before any row of that version exists. */
 import type { Router } from '../../connection/routing.ts';
 import type { RecordedFunction, SpaceRecord } from '../../formats/space-record.ts';
-import { tokenOf } from '../../keys/identity/scopes.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import type { Conversion, Versioning } from '../../keys/versions.ts';
 import type { OperationOptions } from '../../options.ts';
@@ -15,30 +14,44 @@ import { inspect } from '../../inspect.ts';
 const [variantsMax, namesMax] = [3, 8];
 
 export interface Finding extends Conversion {
-  readonly likeness: Likeness | 'unrecorded' | 'other history';
+  /** `hidden`: the same, except perhaps for parts that cannot be compared. */
+  readonly likeness: Likeness | 'hidden' | 'unrecorded' | 'other history';
   /** No stored row needs the function. */
   readonly isUsedUp: boolean;
 }
 
 export const nameOf = ({ version, previous, convert }: Conversion): string =>
   `${version}-${identityOf(convert).nameAfter(previous)}`;
-export const isFunctionName = (name: string): boolean => /^[1-9]\d{0,4}-[\da-f]{12}(?:\.[\da-f]{6})?$/.test(name);
+/** Until a function with hidden parts is confirmed, its recorded name ends with the token of those parts. */
+export function unconfirmedNameOf(conversion: Conversion): string {
+  const { token } = identityOf(conversion.convert);
+  return token === undefined ? nameOf(conversion) : `${nameOf(conversion)}.${token}`;
+}
+
+const tokenIn = (name: string): string | undefined => name.split('.')[2];
+export const isFunctionName = (name: string): boolean =>
+  /^[1-9]\d{0,4}-[\da-f]{12}(?:\.[\da-f]{6}(?:\.[\da-f]{8})?)?$/.test(name);
 export const functionNamed = (name: string): RecordedFunction => ({ version: Number.parseInt(name, 10), name });
-/** If the code of one hides nothing, the other differs from it only in side effects. */
+/** If the code of one hides nothing, the other differs from it only in side effects. A confirmed name covers all tokens. */
 export const isSameName = (a: string, b: string): boolean => a === b || a.startsWith(`${b}.`) || b.startsWith(`${a}.`);
 
 function likenessOf(conversion: Conversion, record: SpaceRecord): Finding['likeness'] {
   const { version, previous, convert } = conversion;
+  const likenessTo = ({ name, hashes }: RecordedFunction): Finding['likeness'] => {
+    if (hashes === undefined) return isSameName(name, nameOf(conversion)) ? 'same' : 'unproven';
+    // A row names only its last function. One that is used up may have been deleted, which other checks deal with.
+    const isRelated =
+      hashes.previous === previous || (hashes.previous > previous && hashes.previous <= oldestRowOf(record));
+    return isRelated ? identityOf(convert).likenessTo(hashes) : 'other history';
+  };
   const found = (record.functions ?? [])
     .filter((each) => each.version === version)
-    .map(({ name, hashes }): Finding['likeness'] => {
-      if (hashes === undefined) return isSameName(name, nameOf(conversion)) ? 'same' : 'unproven';
-      // A row names only its last function. One that is used up may have been deleted, which other checks deal with.
-      const isRelated =
-        hashes.previous === previous || (hashes.previous > previous && hashes.previous <= oldestRowOf(record));
-      return isRelated ? identityOf(convert).likenessTo(hashes) : 'other history';
+    .map((each) => {
+      const [likeness, token] = [likenessTo(each), tokenIn(each.name)];
+      return likeness === 'same' && token !== undefined && token !== identityOf(convert).token ? 'hidden' : likeness;
     });
-  return found.includes('same') ? 'same' : found.includes('alike') ? 'alike' : (found[0] ?? 'unrecorded');
+  if (found.includes('same')) return 'same';
+  return found.find((each) => each === 'hidden' || each === 'alike') ?? found[0] ?? 'unrecorded';
 }
 
 const findings = new WeakMap<SpaceRecord, WeakMap<Versioning, readonly Finding[]>>();
@@ -62,12 +75,26 @@ export function openFunctions({ versioning }: SpaceDefinition, record: SpaceReco
 }
 
 export const isOther = ({ likeness }: Finding): boolean => likeness !== 'unrecorded';
+export const isAlike = ({ likeness }: Finding): boolean => likeness === 'alike' || likeness === 'hidden';
 /** Other code converts no row, so it writes only when there is nothing left to convert. */
-export const mayWrite = ({ likeness, isUsedUp }: Finding): boolean => likeness === 'alike' && isUsedUp;
+export const mayWrite = (finding: Finding): boolean => isAlike(finding) && finding.isUsedUp;
 const isRefused = (finding: Finding): boolean => isOther(finding) && !mayWrite(finding);
+
+export const howToConfirm = (name: string): string =>
+  `call db.migrate(space, { acceptFunctions: ['${name}'] }), or run dtp migrate --accept-function ${name}.`;
 
 export function otherFunctionError(space: SpaceDefinition, finding: Finding): DtpError {
   const [{ version, likeness }, name] = [finding, nameOf(finding)];
+  if (likeness === 'hidden') {
+    const { hidden } = identityOf(finding.convert);
+    return outdated(
+      space,
+      `its function for version ${version} has parts that cannot be compared with those of the process that used it first: ` +
+        hidden.join(', '),
+      `If they were edited since, undo that. To confirm that they are unchanged and will stay so, ${howToConfirm(name)}`,
+      { migration: version, function: name, hidden },
+    );
+  }
   const how =
     likeness === 'different'
       ? 'gives other results'
@@ -76,7 +103,7 @@ export function otherFunctionError(space: SpaceDefinition, finding: Finding): Dt
         : 'follows other functions';
   const advice =
     'Put the earlier function back, and make the change in a higher version. If the stored rows are right for this function too, ' +
-    `call db.migrate(space, { acceptFunctions: ['${name}'] }), or run dtp migrate --accept-function ${name}.`;
+    howToConfirm(name);
   const problem = `its function for version ${version} ${how} than the one that this database has used under that number`;
   return outdated(space, problem, advice, { migration: version, function: name });
 }
@@ -91,9 +118,26 @@ export function requireSameFunctions(
   if (refused !== undefined) throw otherFunctionError(space, refused);
 }
 
-function hashesOf({ convert, previous }: Conversion): NonNullable<RecordedFunction['hashes']> {
-  const { hashes, hidden } = identityOf(convert);
-  return { ...hashes, previous, ...(hidden.length > 0 && { token: tokenOf(convert) }) };
+/** A developer with one process would otherwise first see the refusal in production. */
+export function warningsOfHiddenParts(
+  space: SpaceDefinition,
+  record: SpaceRecord,
+  accepted: readonly string[] = [],
+): string[] {
+  const confirmed = [...accepted, ...(record.functions ?? []).map(({ name }) => name)];
+  return (space.versioning?.conversions ?? [])
+    .filter(
+      (each) =>
+        each.version > oldestRowOf(record) &&
+        identityOf(each.convert).hidden.length > 0 &&
+        !confirmed.includes(nameOf(each)),
+    )
+    .map(
+      (each) =>
+        `The function for version ${each.version} of space ${inspect(space.name)} has parts that cannot be compared between ` +
+        `processes: ${identityOf(each.convert).hidden.join(', ')}. So until the migration has finished, only one process can ` +
+        `convert or write rows. To confirm that nobody will edit these parts, ${howToConfirm(nameOf(each))}`,
+    );
 }
 
 /** Undefined if the record needs no change. */
@@ -107,8 +151,8 @@ function withFunctions(
   const own = openFunctions(space, record)
     .filter((each) => !isOther(each) || accepted.includes(nameOf(each)))
     .map((each) => ({
-      ...functionNamed(nameOf(each)),
-      ...(each.version >= oldestHashed && { hashes: hashesOf(each) }),
+      ...functionNamed(accepted.includes(nameOf(each)) ? nameOf(each) : unconfirmedNameOf(each)),
+      ...(each.version >= oldestHashed && { hashes: { ...identityOf(each.convert).hashes, previous: each.previous } }),
     }));
   const known = [...(record.functions ?? []), ...own];
   // Those of another build, or of a file.

@@ -11,12 +11,13 @@ import { DtpError } from '../../wire/errors.ts';
 import { requireUnedited, takeTurn } from '../../layers/versions/turns.ts';
 import { requireCompatible } from '../compatibility.ts';
 import { readRecord } from '../records.ts';
+import { awaitMigration } from './await-migration.ts';
 import { RowCheck } from './check-rows.ts';
 import { Migration } from './migration.ts';
 import { isMigrated } from './states.ts';
 import { targetOf } from './target.ts';
 import type { Migrated, MigrateOptions } from './types.ts';
-import { recordForMigration, requireSameFunctions } from '../functions/recorded.ts';
+import { recordForMigration, requireSameFunctions, warningsOfHiddenParts } from '../functions/recorded.ts';
 
 const optionNames: Record<keyof MigrateOptions, true> = {
   dryRun: true,
@@ -29,6 +30,18 @@ const optionNames: Record<keyof MigrateOptions, true> = {
 };
 
 export async function migrate(db: Handle, given: AnySpace, options: MigrateOptions = {}): Promise<Migrated> {
+  try {
+    return await tryMigration(db, given, options);
+  } catch (error) {
+    // All processes of a program may migrate at their start, although only the first may use a function with hidden parts.
+    if (!(error instanceof DtpError) || !('hidden' in error.details) || options.dryRun === true) throw error;
+    const [{ space, migration }, { timeoutMs, signal }] = [error.details, options];
+    if (!(await awaitMigration(db, space as string, migration as number, { timeoutMs, signal }))) throw error;
+    return tryMigration(db, given, options);
+  }
+}
+
+async function tryMigration(db: Handle, given: AnySpace, options: MigrateOptions): Promise<Migrated> {
   const defined = typeof given?.all === 'function' ? spaceOf(given.all()) : undefined;
   if (defined === undefined) throw invalid('space', 'a space', given);
   checkOptions(options, optionNames, 'the options of migrate');
@@ -58,6 +71,8 @@ export async function migrate(db: Handle, given: AnySpace, options: MigrateOptio
   const dropFields = [...named, ...defined.versioning.droppedSince(record.version)];
   const target = await targetOf(db, defined, calls);
   if (isDryRun) {
+    for (const warning of warningsOfHiddenParts(defined, record, acceptFunctions))
+      routerOf(db).environment.warn?.(warning);
     const afterPage = (rows: number): void => onProgress?.({ phase: 'checking', rows, rewritten: 0 });
     return new RowCheck(db, target.space, { calls, dropFields, afterPage }).run();
   }

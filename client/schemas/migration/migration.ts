@@ -63,7 +63,6 @@ import {
 } from './states.ts';
 import { targetOf, type Target } from './target.ts';
 import { recordForMigration } from '../functions/recorded.ts';
-import { warnOfUnprovenFunctions } from '../functions/warnings.ts';
 
 export interface MigrationOptions {
   readonly calls: OperationOptions;
@@ -80,8 +79,8 @@ type StoredProgress = VersionedValue<Progress> | undefined;
 /** How often the check looks for another process that is further, and how often the status is updated. */
 const reportEveryMs = 1_000;
 /** A process that waits takes over if the progress has not changed for this long. */
-const stalledAfterMs = 5_000;
-const pollEveryMs = 100;
+export const stalledAfterMs = 5_000;
+export const pollEveryMs = 100;
 
 const statusOfPhase: Partial<Record<Progress['phase'], string>> = {
   rewriting: 'rewriting rows',
@@ -161,7 +160,6 @@ export class Migration {
 
   async #recordFunctions(record: SpaceRecord): Promise<void> {
     await recordForMigration(this.#router, this.#space, record, this.#options.acceptFunctions, this.#options.calls);
-    warnOfUnprovenFunctions(this.#router, this.#space);
   }
 
   /** A restore gives the entries other versions, so the passes start over after one. */

@@ -1,12 +1,12 @@
 /** The commands keep the rows of two migration functions with one number apart. */
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { project } from '../cli/project.ts';
 
 const using = (result, define = 'space') =>
   project(`export const price = ${define}('price', { version: 2, migrations: { 2: (n) => ${result} } });`);
 const [rounding, cutting] = ['Math.round(n * 100)', 'Math.floor(n * 100)'];
 const refused = { code: expect.toSatisfy((code) => code > 0), stderr: expect.stringContaining('--accept-function 2-') };
-const confirmation = ({ stderr }) => /--accept-function 2-\w+/.exec(stderr)[0].split(' ');
+const confirmation = ({ stderr }) => /--accept-function 2-\w+(\.\w+)*/.exec(stderr)[0].split(' ');
 
 it.each([
   ['jsonl', 'space'],
@@ -65,15 +65,15 @@ it('other code converts no old row after the migration, until it is confirmed', 
 const importOldRow = ({ defined, write }) =>
   defined('import', write('old.jsonl', '{"key":["price",1],"value":0.29}'), '--schema-version', '1');
 
-it('an import warns that it converts with a part that cannot be compared', async () => {
+it('an import needs a confirmation to convert with a part that cannot be compared', async () => {
   const source = `const times = ((a, b) => a * b).bind(null, 100);
     export const price = space('price', { version: 2, migrations: { 2: (n) => times(n) } });`;
   const [target, { app }] = [await project(source), await project(source)];
   await target.db.migrate(app.price);
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
+  const outcome = await importOldRow(target);
+  expect(outcome).toMatchObject(refused);
+  await target.defined('migrate', ...confirmation(outcome));
   expect(await importOldRow(target)).toMatchObject({ code: 0 });
-  expect(warn.mock.calls.join()).toContain('first: times.');
 });
 
 it('an import refuses an edited function that many others follow', async () => {
@@ -88,7 +88,7 @@ it('an import refuses an edited function that many others follow', async () => {
   expect(await importOldRow(target)).toMatchObject(refused);
 });
 
-it.each(['jsonl', 'backup'])('warns of a hidden part in the function that converted a foreign %s', async (format) => {
+it.each(['jsonl', 'backup'])('refuses a foreign %s whose function has a hidden part', async (format) => {
   const capped = (limit) =>
     project(`const Capped = z.number().transform((n) => Math.min(n, ${limit}));
       export const price = space('price', { version: 2, migrations: { 2: (n) => Capped.parse(n) * 100 } });`);
@@ -97,14 +97,13 @@ it.each(['jsonl', 'backup'])('warns of a hidden part in the function that conver
   await source.db.set(source.app.price(1), 29);
   await source.dtp(format === 'backup' ? 'backup' : 'export', file);
   await target.db.migrate(target.app.price);
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
   const restore = ['restore-keys', file, '--prefix', '[]'];
-  if (format === 'backup') await source.defined(...restore);
-  expect(warn.mock.calls).toEqual([]);
+  expect(await source.defined(...(format === 'backup' ? restore : ['import', file]))).toMatchObject({ code: 0 });
   const load = format === 'backup' ? [...restore, '--other-cluster'] : ['import', file];
+  const outcome = await target.defined(...load);
+  expect(outcome).toMatchObject(refused);
+  await target.defined('migrate', ...confirmation(outcome));
   expect(await target.defined(...load)).toMatchObject({ code: 0 });
-  expect(warn.mock.calls.join()).toMatch(/another database: Capped\.parse\./);
 });
 
 it.each([
@@ -112,15 +111,14 @@ it.each([
   ['jsonl', ['--bulk'], true],
   ['backup', ['--prefix', '[]', '--other-cluster'], true],
   ['jsonl', [], false],
-])('without definitions, loading a %s with %j warns if a part is hidden (%s)', async (format, flags, isHidden) => {
+])('after loading a %s with %j, a write is refused if a part is hidden (%s)', async (format, flags, isHidden) => {
   const code = `const Price = z.number();
     export const price = space('price', { version: 2, migrations: { 2: (n) => ${isHidden ? 'Price.parse(n)' : 'n'} * 100 } });`;
   const [source, target] = [await project(code), await project(code)];
   const file = source.file(`rows.${format}`);
   await source.db.set(source.app.price(1), 29);
   await source.dtp(format === 'backup' ? 'backup' : 'export', file);
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
   expect(await target.dtp(format === 'backup' ? 'restore-keys' : 'import', file, ...flags)).toMatchObject({ code: 0 });
-  expect(warn.mock.calls.join().includes('may have parts that cannot be compared')).toBe(isHidden);
+  const { code: refusal } = await target.db.set(target.app.price(2), 5).catch((error) => error);
+  expect(refusal).toBe(isHidden ? 'space-outdated' : undefined);
 });

@@ -13,7 +13,7 @@ import { identityOf } from '../../../client/schemas/functions/identity.ts';
 import { changeRecord, lastStored, readRecord } from '../../../client/schemas/records.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { inCluster } from '../backup/scene.ts';
-import { outdated, run, warningsOf } from './programs.ts';
+import { outdated, run } from './programs.ts';
 
 const tagged = (o) => ({ ...o, tag: 'x' });
 const inCents = (o) => ({ ...o, price: o.price * 100 });
@@ -335,55 +335,11 @@ it('lets other code convert no row that it could hold until the migration has fi
     ])
       await expect(read()).rejects.toMatchObject(refused);
     await db.migrate(rounding);
-    const ofLate = warningsOf(late);
     await late.set(cutting(3), await late.get(cutting(1)));
-    expect(ofLate).toEqual([]);
-    const ofEarly = warningsOf(early);
+    const error = await early.set(cutting(4), held).catch((each) => each);
+    expect(error).toMatchObject(refused);
+    await db.migrate(rounding, { acceptFunctions: [error.details.function] });
     await early.set(cutting(4), held);
-    expect(ofEarly).toEqual([expect.stringContaining('Read those rows again')]);
-  }));
-
-it('warns each further process once of a hidden part, while rows need the function', () =>
-  onOneNode(async ({ db, cluster }) => {
-    const warningsAt = async (limit, work) => {
-      const [handle, Capped] = [await cluster.connect(), z.number().transform((n) => Math.min(n, limit))];
-      const [warnings, item] = [warningsOf(handle), price((n) => Capped.parse(n) * 100)];
-      for (const id of [2, 3]) await (work === 'write' ? handle.set(item(id), 5) : handle.migrate(item));
-      return warnings;
-    };
-    const warned = [expect.stringMatching(/version 2 .*: Capped\.parse\. .*higher version/)];
-    await db.set(first(1), 3);
-    expect(await warningsAt(5_000, 'write')).toEqual([]);
-    expect(await warningsAt(9_000, 'write')).toEqual(warned);
-    expect(await warningsAt(9_000, 'migrate')).toEqual(warned);
-    expect(await warningsAt(5_000, 'write')).toEqual([]);
-  }));
-
-it('warns of a hidden part after the migration only if the process may have converted a row', () =>
-  onOneNode(async ({ db, cluster }) => {
-    const Capped = z.number().transform((n) => Math.min(n, 5_000));
-    const [own, item] = [0, 1].map(() => price((n) => Capped.parse(n) * 100));
-    const [{ version: at }, early] = [await db.set(first(1), 3), await cluster.connect()];
-    await db.set(own(2), 5);
-    const held = await early.get(item(1));
-    await db.migrate(own);
-    const warned = [expect.stringContaining('Capped.parse')];
-    for (const read of [
-      (from) => from.get(item(1)),
-      (from) => from.getMany([item(1)]),
-      (from) => from.list(item).toArray(),
-    ]) {
-      const handle = await cluster.connect();
-      const warnings = warningsOf(handle);
-      await read(await handle.snapshot());
-      await handle.set(item(3), 1);
-      expect(warnings).toEqual([]);
-      await read(await handle.snapshot({ at }));
-      expect(warnings).toEqual(warned);
-    }
-    const warnings = warningsOf(early);
-    await early.set(item(1), held);
-    expect(warnings).toEqual(warned);
   }));
 
 it('compares the oldest of hundreds of functions', () =>

@@ -1,0 +1,60 @@
+/** Migration functions with parts that cannot be compared. Each schema object stands for one process. */
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { space } from '../../../client/index.ts';
+import { outdated, run, warningsOf } from './programs.ts';
+
+const first = space('price', { version: 1 });
+const using = (Price) => space('price', { version: 2, migrations: { 2: (n) => Price.parse(n) * 100 } });
+const capped = (limit = 5_000) => using(z.number().transform((n) => Math.min(n, limit)));
+const refused = outdated({ migration: 2, hidden: ['Price.parse'] });
+
+it('an edit that no made-up row shows converts no row', () =>
+  run(async ({ db, cluster }) => {
+    const [own, edited, other] = [capped(), capped(9_000), await cluster.connect()];
+    const { version: at } = await db.set(first(1), 7_000);
+    const warnings = warningsOf(db);
+    await db.set(own(2), 5);
+    expect(warnings).toEqual([expect.stringMatching(/Price\.parse.*acceptFunctions/)]);
+    for (const call of [() => other.get(edited(1)), () => other.set(edited(3), 1), () => other.migrate(edited)])
+      await expect(call()).rejects.toMatchObject(refused);
+
+    await db.migrate(own);
+    await other.set(edited(3), await other.get(edited(1)));
+    expect(await db.get(own(3))).toBe(500_000);
+    await expect((await other.snapshot({ at })).get(edited(1))).rejects.toMatchObject(refused);
+  }));
+
+it('several processes migrate at their start, without a confirmation or a warning', () =>
+  run(async ({ db, cluster }) => {
+    await db.setMany(Array.from({ length: 600 }, (_, i) => [first(i), 3]));
+    const start = async (id) => {
+      const [handle, price] = [await cluster.connect(), capped()];
+      const warnings = warningsOf(handle);
+      await handle.migrate(price);
+      await handle.set(price(id), (await handle.get(price(id))) + 1);
+      return [await handle.get(price(id)), ...warnings];
+    };
+    expect(await Promise.all([1, 2, 3].map(start))).toEqual([[301], [301], [301]]);
+  }));
+
+it('the name from the dry run confirms the function for all processes, but not an edit that a made-up row shows', () =>
+  run(async ({ db, cluster }) => {
+    const [{ version: at }, warnings] = [await db.set(first(1), 3), warningsOf(db)];
+    await db.migrate(capped(), { dryRun: true });
+    const acceptFunctions = [/\['(.+)'\]/.exec(warnings[0])[1]];
+    await db.set(capped()(2), 5);
+    await db.migrate(capped(), { acceptFunctions });
+    const past = await (await cluster.connect()).snapshot({ at });
+    expect(await past.get(capped()(1))).toBe(300);
+    await expect(db.migrate(capped(0), { acceptFunctions })).rejects.toMatchObject(outdated({ migration: 2 }));
+  }));
+
+it('a process may define the space again for each call', () =>
+  run(async ({ db }) => {
+    const Price = z.number();
+    await db.set(first(1), 3);
+    warningsOf(db);
+    await db.set(using(Price)(2), 5);
+    expect(await db.get(using(Price)(1))).toBe(300);
+  }));
