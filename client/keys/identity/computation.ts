@@ -22,6 +22,7 @@ import { parsed, Syntax, type Reference } from './syntax.ts';
 
 const methodsMax = 20;
 const depthMax = 200;
+const tableDepthMax = 4;
 const sourcesMax = 2_000;
 
 interface Source {
@@ -43,10 +44,10 @@ function sourceFor(fn: unknown): Source | undefined {
   return source;
 }
 
-function coreOf(fn: unknown, helpersWrite: boolean): Syntax {
+function coreOf(fn: unknown, helpersWrite: boolean, isCaught = false): Syntax {
   const cores = sourceFor(fn)?.cores ?? [];
-  return (cores[Number(helpersWrite)] ??= new Syntax(sourceOf(fn), false, (tree) =>
-    withoutSideEffects(tree, helpersWrite),
+  return (cores[Number(helpersWrite) + 2 * Number(isCaught)] ??= new Syntax(sourceOf(fn), false, (tree) =>
+    withoutSideEffects(tree, { helpersWrite, isCaught }),
   ));
 }
 
@@ -78,6 +79,11 @@ function contentOf(value: object): [unknown, unknown][] | undefined {
 }
 
 const isScalar = (value: unknown): boolean => !isObject(value) || types.isRegExp(value);
+
+const isTable = (value: unknown, depth = 0): boolean =>
+  typeof value === 'object' &&
+  depth < tableDepthMax &&
+  contentOf(value as object)?.every(([, each]) => isScalar(each) || isTable(each, depth + 1)) === true;
 
 /** One step from a variable to a property. Variables have no owner. */
 interface Step {
@@ -112,6 +118,8 @@ export class Computation {
   readonly #seen = new Set<unknown>();
   #hasUnknownWrites = false;
   #helpersWrite = false;
+  /** From the first `catch` on, the conditions under which helpers throw are part of the code. */
+  #isCaught = false;
   /** Then the writes of the helpers are not all known, and only the function itself is described. */
   #isTooLarge = false;
 
@@ -196,9 +204,7 @@ export class Computation {
     const { value } = step;
     if (this.#isWritten(step)) return true;
     if (!this.#hasUnknownWrites || isScalar(value) || typeof value === 'function') return false;
-    return (
-      this.#shared.has(value) || (isLast && contentOf(value as object)?.every(([, each]) => isScalar(each)) !== true)
-    );
+    return this.#shared.has(value) || (isLast && !isTable(value));
   }
 
   #hide(...holders: unknown[]): void {
@@ -232,9 +238,14 @@ export class Computation {
     const source = sourceFor(fn);
     if (isNative(fn)) this.unreadable.add(fn);
     if (source === undefined || (this.#isTooLarge && fn !== this.#root)) return this.#hide(fn);
-    const [{ whole, effects }, core] = [source, coreOf(fn, this.#helpersWrite)];
+    const [{ whole, effects }, core] = [source, coreOf(fn, this.#helpersWrite, this.#isCaught)];
+    if (!this.#isCaught && core.tokens.includes('CatchClause')) {
+      this.#isCaught = true;
+      // The earlier helpers were described without their throws.
+      this.#seen.clear();
+    }
     this.isComplete &&= whole.tokens.length === core.tokens.length && this.#written.length === 0;
-    if (whole.usesThis || whole.isOpaque || whole.readsCaughtError) this.#hide(fn, this.#root);
+    if (whole.usesThis || whole.isOpaque || core.readsCaughtError) this.#hide(fn, this.#root);
     for (const each of effects.fields) this.fields.add(each);
     for (const each of effects.compared) this.cases.add(each);
     for (const token of core.tokens) {

@@ -1,6 +1,7 @@
 /** Finds what a function does beside computing its result: what it writes, and the statements that only count, log or throw. */
 import type { AnyNode, BlockStatement, CallExpression, VariableDeclarator } from 'acorn';
 import { childrenOf, isFunction, mapped, namesIn } from './normal-form.ts';
+import { isStandardGlobal } from './scopes.ts';
 
 /** A variable, and the names of the properties after it up to the first computed one. */
 export interface Place {
@@ -10,9 +11,18 @@ export interface Place {
 
 type Locals = ReadonlySet<string>;
 
+export interface Context {
+  /** A called function may change its arguments. */
+  readonly helpersWrite: boolean;
+  /** A throw may select another result. */
+  readonly isCaught: boolean;
+}
+
 const writingMethods = /^(?:set|add|push|unshift|splice|delete|clear|pop|shift|fill|sort|reverse)$/;
 const writingFunctions = /^(?:Object|Reflect)\.(?:assign|set|definePropert\w+)$/;
-const loggingMethods = /^(?:log|trace|debug|info|warn|error|write|send|emit)$/;
+const loggingMethods = /^(?:log|trace|debug|info|warn|error|write|send|emit|exit|kill)$/;
+const loggingFunctions = /^(?:appendFile|writeFile|write)Sync$/;
+const readingMethods = /^(?:has|get|includes|test)$/;
 
 function placeOf(node: AnyNode): Place & { isComputed?: boolean } {
   if (node.type === 'ChainExpression') return placeOf(node.expression);
@@ -24,6 +34,14 @@ function placeOf(node: AnyNode): Place & { isComputed?: boolean } {
 
 const methodOf = ({ callee }: CallExpression): string =>
   callee.type === 'MemberExpression' && !callee.computed && 'name' in callee.property ? callee.property.name : '';
+
+function isLog(call: CallExpression): boolean {
+  // Compilers call an imported function as `(0, module.name)()`.
+  const { name, path } = placeOf(
+    call.callee.type === 'SequenceExpression' ? (call.callee.expressions.at(-1) as AnyNode) : call.callee,
+  );
+  return loggingMethods.test(methodOf(call)) || loggingFunctions.test(path.at(-1) ?? name);
+}
 
 function declaredIn(node: AnyNode): string[] {
   if (isFunction(node)) return namesIn(node.id);
@@ -89,8 +107,10 @@ export class Effects {
     if (parent.type === 'AssignmentExpression' && parent.operator === '=' && parent.left === node) return;
     const place = placeOf(node);
     if (locals.has(place.name) && node.type === 'MemberExpression') this.#field(node.property, node.computed);
-    if (!locals.has(place.name) && place.isComputed !== true && !/Member|Binary/.test(parent.type))
-      this.shared.push(place);
+    const isOnlyRead =
+      /Member|Binary|Spread|ForOf|ForIn/.test(parent.type) ||
+      (parent.type === 'CallExpression' && placeOf(parent.callee).name === 'Object');
+    if (!locals.has(place.name) && place.isComputed !== true && !isOnlyRead) this.shared.push(place);
   }
 
   #field(key: AnyNode, isComputed: boolean): void {
@@ -111,26 +131,37 @@ function holdsLocal(node: AnyNode, locals: Locals): boolean {
   return childrenOf(node).some((child) => !isName(child, node) && holdsLocal(child, locals));
 }
 
-function keepsLocals(node: AnyNode, locals: Locals): boolean {
+function passesLocalToHelper(node: AnyNode, locals: Locals): boolean {
+  if (node.type !== 'CallExpression' || targetOf(node) !== undefined || isLog(node)) return false;
+  if (readingMethods.test(methodOf(node)) || isStandardGlobal(placeOf(node.callee).name)) return false;
+  return node.arguments.some((each) => holdsLocal(each, locals));
+}
+
+function keepsLocals(node: AnyNode, locals: Locals, context: Context): boolean {
+  // As in `if (repair(row)) repaired++`.
+  if ((context.helpersWrite || context.isCaught) && passesLocalToHelper(node, locals)) return false;
   const target = targetOf(node);
   if (target !== undefined && locals.has(placeOf(target).name)) return false;
-  return childrenOf(node).every((each) => keepsLocals(each, locals));
+  return childrenOf(node).every((each) => keepsLocals(each, locals, context));
 }
 
 /** For a statement, or an expression whose value is unused: whether it leaves all local values as they are. */
-function isSideEffect(node: AnyNode, locals: Locals, helpersWrite: boolean): boolean {
-  const all = (nodes: AnyNode[]): boolean => nodes.every((each) => isSideEffect(each, locals, helpersWrite));
-  if (node.type === 'ThrowStatement') return true;
+function isSideEffect(node: AnyNode, locals: Locals, context: Context): boolean {
+  const all = (nodes: AnyNode[]): boolean => nodes.every((each) => isSideEffect(each, locals, context));
+  if (node.type === 'ThrowStatement') return !context.isCaught;
+  if (node.type === 'VariableDeclaration') return node.declarations.length === 0;
   if (/^(?:Expression|Block|Empty)Statement$|^(?:Sequence|Chain)Expression$/.test(node.type))
     return all(childrenOf(node));
   const test = node.type === 'LogicalExpression' ? node.left : 'test' in node ? node.test : undefined;
   if (test !== undefined)
-    return (test === null || keepsLocals(test, locals)) && all(childrenOf(node).filter((each) => each !== test));
-  if (targetOf(node) !== undefined) return keepsLocals(node, locals);
-  if (node.type !== 'CallExpression' || holdsLocal(node.callee, locals) || !keepsLocals(node, locals)) return false;
-  return (
-    !helpersWrite || loggingMethods.test(methodOf(node)) || !node.arguments.some((each) => holdsLocal(each, locals))
-  );
+    return (
+      (test === null || keepsLocals(test, locals, context)) && all(childrenOf(node).filter((each) => each !== test))
+    );
+  if (targetOf(node) !== undefined) return keepsLocals(node, locals, context);
+  if (node.type !== 'CallExpression' || holdsLocal(node.callee, locals) || !keepsLocals(node, locals, context))
+    return false;
+  if (isLog(node)) return true;
+  return !context.isCaught && (!context.helpersWrite || !node.arguments.some((each) => holdsLocal(each, locals)));
 }
 
 const mentions = (node: AnyNode, name: string): number =>
@@ -140,28 +171,30 @@ const mentions = (node: AnyNode, name: string): number =>
   );
 
 /** Removes the variables that only side effects have used. */
-function withoutUnused(block: BlockStatement, locals: Locals): BlockStatement {
+function withoutUnused(block: BlockStatement, locals: Locals, context: Context): BlockStatement {
   const isUsed = (each: VariableDeclarator): boolean =>
-    each.id.type !== 'Identifier' || mentions(block, each.id.name) > 1 || !keepsLocals(each, locals);
+    each.id.type !== 'Identifier' || mentions(block, each.id.name) > 1 || !keepsLocals(each, locals, context);
   const body = block.body.map((each) =>
     each.type === 'VariableDeclaration' && each.kind !== 'var' && !each.declarations.every(isUsed)
       ? { ...each, declarations: each.declarations.filter(isUsed) }
       : each,
   );
-  return body.every((each, i) => each === block.body[i]) ? block : withoutUnused({ ...block, body }, locals);
+  return body.every((each, i) => each === block.body[i]) ? block : withoutUnused({ ...block, body }, locals, context);
 }
 
-/**
- * `helpersWrite`: a called function may change its arguments.
- * A function can also pass a part of its result through an outer variable, so equal trees do not prove equal results.
- */
-export function withoutSideEffects(node: AnyNode, helpersWrite: boolean, outer: Locals = new Set([''])): AnyNode {
-  // A throw in there selects another result.
-  if (node.type === 'TryStatement') return node;
+/** A function can also pass a part of its result through an outer variable, so equal trees do not prove equal results. */
+export function withoutSideEffects(node: AnyNode, context: Context, outer: Locals = new Set([''])): AnyNode {
   const locals = localsIn(node, outer);
-  const isKept = (each: AnyNode): boolean => !isSideEffect(each, locals, helpersWrite);
-  const rest = mapped(node, (child) => withoutSideEffects(child, helpersWrite, locals));
-  if (rest.type === 'BlockStatement') return withoutUnused({ ...rest, body: rest.body.filter(isKept) }, locals);
+  const isKept = (each: AnyNode): boolean => !isSideEffect(each, locals, context);
+  const rest = mapped(node, (child) => {
+    const isTried = node.type === 'TryStatement' && child === node.block;
+    return withoutSideEffects(child, isTried ? { ...context, isCaught: true } : context, locals);
+  });
+  if (rest.type === 'SwitchCase') return { ...rest, consequent: rest.consequent.filter(isKept) };
+  if (rest.type === 'BlockStatement') {
+    const block = { ...rest, body: rest.body.filter(isKept) };
+    return context.isCaught ? block : withoutUnused(block, locals, context);
+  }
   if (isFunction(rest)) {
     // Often only a log has used the key.
     const isUsed = (parameter: AnyNode): boolean =>

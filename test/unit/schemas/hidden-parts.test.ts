@@ -1,7 +1,9 @@
 /** Migration functions with parts that cannot be compared. Each schema object stands for one process. */
+import { appendFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { space } from '../../../client/index.ts';
+import { identityOf } from '../../../client/schemas/functions/identity.ts';
 import { outdated, run, warningsOf } from './programs.ts';
 
 const first = space('price', { version: 1 });
@@ -58,3 +60,69 @@ it('a process may define the space again for each call', () =>
     await db.set(using(Price)(2), 5);
     expect(await db.get(using(Price)(1))).toBe(300);
   }));
+
+const [defaults, plans, stats] = [{ seats: 1 }, { pro: { rate: 2 } }, { calls: 0 }];
+const withoutNote = (row) => (delete row.note, row);
+
+it.each([
+  ['defaults beside a sort', (row) => ({ ...defaults, ...row, tags: row.tags.split(',').sort() })],
+  ['a nested table beside a helper that writes', (row) => withoutNote({ ...row, rate: plans[row.plan].rate })],
+  ['a log file beside a helper that writes', (row) => (appendFileSync('/no/such/file', row.id), withoutNote(row))],
+  [
+    'a counter and a log in try and catch',
+    (text) => {
+      try {
+        stats.calls++;
+        return JSON.parse(text);
+      } catch (error) {
+        console.warn(error);
+        return null;
+      }
+    },
+  ],
+  [
+    'a counter in a switch',
+    (n) => {
+      switch (n) {
+        case 0:
+          stats.calls++;
+          return 1;
+        default:
+          return n;
+      }
+    },
+  ],
+])('nothing is hidden by %s', (_, convert) => expect(identityOf(convert).hidden).toEqual([]));
+
+function catching(limit) {
+  const check = (n) => {
+    if (n > limit) throw new RangeError('Too large.');
+  };
+  return (row) => {
+    try {
+      check(row.price);
+      return { price: row.price * 100 };
+    } catch {
+      return { price: 0 };
+    }
+  };
+}
+
+function repairing(limit) {
+  const repair = (row) => row.price > limit && (row.price = limit);
+  return (row) => {
+    if (repair(row)) {
+      stats.calls++;
+    }
+    return { price: row.price * 100 };
+  };
+}
+
+it.each([
+  ['whose throw is caught', catching],
+  ['that changes the row within a condition', repairing],
+])('notices an edit in a helper %s', (_, define) => {
+  const { hashes, hidden } = identityOf(define(5_000));
+  const isSame = (limit) => identityOf(define(limit)).likenessTo(hashes) === 'same';
+  expect([hidden, isSame(5_000), isSame(9_000)]).toEqual([[], true, false]);
+});
