@@ -45,7 +45,7 @@ export interface Environment {
   /** Runs the action if the process exits before it is cancelled. The action can still warn. */
   atExit?(action: () => void): Timer;
 
-  /** Until it is cancelled, runs the action whenever the process has nothing else to do. The action can start further work. */
+  /** Runs the action whenever the process has nothing else to do, unless the application listens for that too. It can start work. */
   beforeExit?(action: () => void): Timer;
 }
 

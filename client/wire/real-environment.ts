@@ -99,7 +99,14 @@ function actionsOn(event: 'exit' | 'beforeExit'): (action: () => void) => Timer 
 }
 
 const atExit = actionsOn('exit');
-const beforeExit = actionsOn('beforeExit');
+const whenIdle = actionsOn('beforeExit');
+
+/** Further work makes Node.js emit the event again, which would run the application's listeners twice. */
+function beforeExit(action: () => void): Timer {
+  return whenIdle(() => {
+    if (process.listenerCount('beforeExit') <= 1) action();
+  });
+}
 
 /** `process.exit` skips the tick that `process.emitWarning` waits for. */
 function warn(message: string): void {

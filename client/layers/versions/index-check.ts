@@ -10,6 +10,8 @@ import { builtIndexes } from './built-indexes.ts';
 import type { SpaceWriter } from './writer.ts';
 
 const intervalMs = 1_000;
+/** Ends before a closing handle disconnects, after which a slow cluster looks like a stopped one. */
+const lastCheckMs = 750;
 /** A check begins beside these writes of a handle too, so that a script gets its warning even if it calls `process.exit`. */
 const earlyChecks: ReadonlySet<number> = new Set([1, 2, 3, 4, 8, 16, 32]);
 
@@ -29,7 +31,8 @@ export class IndexCheck {
   #commits = 0;
   #running = 0;
   #askedAtMs = -Infinity;
-  #wasAnswered = false;
+  /** Undefined during the first check, which a correct program can cut short by exiting or by stopping its cluster. */
+  #wasAnswered: boolean | undefined;
 
   constructor(router: Router, writer: SpaceWriter, space: string) {
     this.#router = router;
@@ -54,8 +57,12 @@ export class IndexCheck {
 
   /** The last check, when the handle closes or the process has nothing else to do. It does not wait for a cluster that is gone. */
   async flush(): Promise<void> {
-    if (this.#router.liveNodes(0, '').length > 0) await this.#check([], intervalMs);
+    if (this.#isConnected) await this.#check([], lastCheckMs);
     if (this.#unchecked.size > 0) this.#giveUp();
+  }
+
+  get #isConnected(): boolean {
+    return this.#router.liveNodes(0, '').length > 0;
   }
 
   #schedule(): void {
@@ -75,7 +82,7 @@ export class IndexCheck {
   }
 
   async #checkInBackground(): Promise<void> {
-    if (this.#running === 0 && this.#router.liveNodes(0, '').length > 0) await this.#check([]);
+    if (this.#running === 0 && this.#isConnected) await this.#check([]);
     if (this.#router.closed) return;
     this.#unschedule();
     if (this.#unchecked.size > 0) this.#schedule();
@@ -88,8 +95,11 @@ export class IndexCheck {
     this.#running++;
     const built = await builtIndexes(router, this.#space, { outlivesClose: true, timeoutMs }).catch(() => undefined);
     this.#running--;
-    if (starting.length > 0 || built !== undefined) this.#wasAnswered = built !== undefined;
-    if (built === undefined) return;
+    if (built === undefined) {
+      if (this.#isConnected && (starting.length > 0 || this.#wasAnswered === undefined)) this.#wasAnswered = false;
+      return;
+    }
+    this.#wasAnswered = true;
     if (!this.#writer.mayReadIndexes)
       this.#warnOfUnchecked(
         `That needs rights on the space, and with nodes of 0.5.0 or earlier also dtp role set --feature index:${this.#space}.`,
@@ -106,7 +116,8 @@ export class IndexCheck {
 
   /** If the check beside the last writes was answered, a warning would be wrong unless an index was built in that second. */
   #giveUp(): void {
-    if (!this.#wasAnswered) this.#warnOfUnchecked('The check got no answer. db.reindex(space) repairs the indexes.');
+    if (this.#wasAnswered === false)
+      this.#warnOfUnchecked('The check got no answer. db.reindex(space) repairs the indexes.');
     this.#unchecked.clear();
     this.#unschedule();
   }

@@ -1,4 +1,5 @@
 /** A writer without a version that lacks an index, around the time of its build. */
+import { execFileSync } from 'node:child_process';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { space } from '../../../client/index.ts';
 import { LastRead } from '../../../client/ranges/page-call.ts';
@@ -65,3 +66,10 @@ it('a build covers a row that was written behind its scan', () =>
     expect(await db.count(user.by.city.equals('Bern'))).toBe(1);
     expect(warnings).toContainEqual(expect.stringContaining('during db.reindex'));
   }));
+
+it('runs the beforeExit listener of a script once', () => {
+  const script = `import { open, space } from 'dtp-cluster';
+    process.on('beforeExit', () => console.log('done'));
+    await (await open(':memory:')).set(space('user')(1), {});`;
+  expect(execFileSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' })).toBe('done\n');
+});
