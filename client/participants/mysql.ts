@@ -10,7 +10,7 @@ import { checkFlushes, Semisync } from './mysql/durability.ts';
 import { EngineCheck } from './mysql/engines.ts';
 import { ReservePool } from './mysql/pool.ts';
 import { inertText } from './mysql/reads.ts';
-import { cancelWaitingSchemaChanges } from './mysql/schema-changes.ts';
+import { SchemaChanges } from './mysql/schema-changes.ts';
 import { Risks } from './risks.ts';
 import {
   identityPrefix,
@@ -70,6 +70,8 @@ class MysqlDriver implements SqlDriver<JoinedMysql> {
   readonly engines: EngineCheck;
   /** With its database once it is known, so that a later USE does not matter. */
   table: string;
+  /** A strict participant checks once after each set-up that it can see MariaDB's schema changes. */
+  isPrivilegeCheckDue = false;
   readonly #pool: Pool;
   readonly #reserve: ReservePool;
   readonly #watch: PoolWatch;
@@ -138,7 +140,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   }
 
   async setUp(): Promise<string> {
-    const [[autocommit, database] = []] = await this.#rows('SELECT @@autocommit, DATABASE()');
+    const [[autocommit, database, version = ''] = []] = await this.#rows('SELECT @@autocommit, DATABASE(), VERSION()');
     if (autocommit !== '1') {
       const advice = 'Enable autocommit for the connections of this pool.';
       throw participantError('not-supported', this.#name, 'autocommit is off, which conflicts with XA.', advice);
@@ -148,6 +150,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     await this.#useMarkerSettings();
     await this.#driver.semisync.readSettings((sql) => this.#rows(sql));
     this.#driver.engines.expire();
+    this.#driver.isPrivilegeCheckDue = this.#driver.settings.strict && version.includes('MariaDB');
     // A refusal here would stop recovery, so a strict participant checks before each branch.
     if (!this.#driver.settings.strict) await checkFlushes(this.#driver.risks, (sql) => this.#rows(sql)).catch(() => {});
     // A branch must not be prepared by a user who could never recover it.
@@ -174,6 +177,8 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     const idleSeconds = `CAST(LEAST(@@wait_timeout, ${Math.ceil(limitMs / 1_000)}) AS UNSIGNED)`;
     this.#driver.semisync.beforeBranch();
     if (this.#driver.settings.strict) await checkFlushes(this.#driver.risks, (sql) => this.#rows(sql));
+    if (this.#driver.isPrivilegeCheckDue) await this.#schemaChanges.requireVisible();
+    this.#driver.isPrivilegeCheckDue = false;
     await this.#driver.engines.beforeBranch((sql) => this.#rows(sql), Math.ceil(lockTimeoutMs / 8));
     await this.#restoreSession();
     // The named lock lets another connection find this one, also through a proxy.
@@ -217,6 +222,14 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   }
 
   async finish(branch: string, decision: Decision): Promise<boolean> {
+    if (branch === this.#branch || decision === 'rollback') return this.#finish(branch, decision);
+    const [[version = '', holder] = []] = await this.#rows(`SELECT VERSION(), IS_USED_LOCK(${literal(branch)})`);
+    if (!version.includes('MariaDB')) return this.#finish(branch, decision);
+    if (holder !== undefined || !(await this.prepared()).includes(branch)) return false;
+    return this.#schemaChanges.commitDetached(branch, version, () => this.#finish(branch, decision));
+  }
+
+  async #finish(branch: string, decision: Decision): Promise<boolean> {
     try {
       if (decision === 'commit') await this.#sendReplicated(`XA COMMIT ${literal(branch)}`);
       else await this.#reportLeftovers(branch, await this.#send(`XA ROLLBACK ${literal(branch)}`));
@@ -241,13 +254,8 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     await this.#sendReplicated('COMMIT');
   }
 
-  async detach(branch: string): Promise<void> {
-    await cancelWaitingSchemaChanges(this.#name, branch, (sql) => this.#rows(sql));
-    await this.#killHolder(branch);
-  }
-
   /** The server frees a branch a moment after the named lock. If the user may not end the connection, `wait_timeout` does. */
-  async #killHolder(branch: string): Promise<void> {
+  async detach(branch: string): Promise<void> {
     const name = literal(branch);
     const [[holder] = []] = await this.#rows(`SELECT IS_USED_LOCK(${name})`);
     const isKilled = holder !== undefined && (await this.#send(`KILL ${Number(holder)}`).then(Boolean, () => false));
@@ -257,7 +265,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   interrupt(branch: string): void {
     const kill = async (): Promise<void> => {
       const other = await this.#driver.connectForRecovery();
-      await other.#killHolder(branch).finally(() => other.release());
+      await other.detach(branch).finally(() => other.release());
     };
     // Otherwise the statement runs to its end, and is rolled back then.
     kill().catch(() => {});
@@ -341,6 +349,10 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     const advice =
       'A retry repeats them. Correct the data, and convert the table with ALTER TABLE ... ENGINE = InnoDB.';
     process.emitWarning(`Participant "${this.#name}": ${problem} ${advice}`, 'DtpWarning');
+  }
+
+  get #schemaChanges(): SchemaChanges {
+    return new SchemaChanges(this.#name, (sql) => this.#rows(sql));
   }
 
   get #definition(): string {

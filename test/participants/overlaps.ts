@@ -354,7 +354,7 @@ export function testHiddenTriggers(setUp) {
     const [admin, user] = [await setUp('Kysely', 'mysql'), "teller@'127.0.0.1'"];
     await admin.participant.identity();
     await admin.elsewhere(`CREATE USER ${user}; GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO ${user}`);
-    if (mysqld) await admin.elsewhere(`GRANT XA_RECOVER_ADMIN ON *.* TO ${user}`);
+    await admin.elsewhere(`GRANT ${mysqld ? 'XA_RECOVER_ADMIN' : 'PROCESS'} ON *.* TO ${user}`);
     const orm = await setUp('Kysely', 'mysql', { user: 'teller', isHurried: true });
     const joined = (program, on = orm) =>
       on.joined(async (_, pool) => run('mysql', { a: await pool.getConnection(), pool }, program, true)).catch(textOf);

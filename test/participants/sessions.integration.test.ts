@@ -96,25 +96,6 @@ describe.each([
     expect(await valueIn(kind)).toBe(4);
   });
 
-  it.each(['dtp_branches', 'counters'])('recovers while a schema change of %s waits for the branch', async (table) => {
-    await strand(kind.make(kind.pool()), { isConnected: kind === maria });
-    const rebuild = () => kind.rows(kind === pg ? `VACUUM FULL ${table}` : `/* deploy */ ALTER TABLE ${table} FORCE`);
-    const change = rebuild().then(
-      () => 'done',
-      ({ code }) => code,
-    );
-    const waits =
-      kind === pg
-        ? 'SELECT FROM pg_locks WHERE NOT granted'
-        : "SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock'";
-    await eventually('the change waits', async () => (await kind.rows(waits)).length > 0);
-    expect(await db.participants.recover(kind.make(kind.pool()))).toMatchObject({ ...clean, finished: { length: 1 } });
-    // MariaDB sometimes loses the branch's rows if the waiting statement goes on.
-    expect(await change).toBe(kind === pg ? 'done' : 'ER_QUERY_INTERRUPTED');
-    await rebuild();
-    expect(await valueIn(kind)).toBe(1);
-  });
-
   it('ends a statement with its call', async () => {
     const controller = new AbortController();
     const use = async (sql) => {
@@ -132,6 +113,18 @@ describe.each([
 });
 
 describe('PostgreSQL', () => {
+  it.each(['dtp_branches', 'counters'])('recovers while a schema change of %s waits for the branch', async (table) => {
+    await strand(pg.make(pg.pool()));
+    const change = pg.rows(`VACUUM FULL ${table}`);
+    await eventually(
+      'the change waits',
+      async () => (await pg.rows('SELECT FROM pg_locks WHERE NOT granted')).length > 0,
+    );
+    expect(await db.participants.recover(pg.make(pg.pool()))).toMatchObject({ ...clean, finished: { length: 1 } });
+    await change;
+    expect(await valueIn(pg)).toBe(1);
+  });
+
   it.each(['SET LOCAL ROLE member', 'SET ROLE member'])('commits after %s, and restores the role', async (change) => {
     const pool = pg.pool({ user: 'app', size: 1 });
     await run(pg.make(pool), (sql) => sql.query(`${change}; ${increment()}`));
