@@ -10,7 +10,7 @@ import { builtIndexes } from './built-indexes.ts';
 import type { SpaceWriter } from './writer.ts';
 
 const intervalMs = 1_000;
-/** Ends before a closing handle disconnects, after which a slow cluster looks like a stopped one. */
+/** Ends before a closing handle disconnects. */
 const lastCheckMs = 750;
 /** A check begins beside these writes of a handle too, so that a script gets its warning even if it calls `process.exit`. */
 const earlyChecks: ReadonlySet<number> = new Set([1, 2, 3, 4, 8, 16, 32]);
@@ -31,8 +31,8 @@ export class IndexCheck {
   #commits = 0;
   #running = 0;
   #askedAtMs = -Infinity;
-  /** Undefined during the first check, which a correct program can cut short by exiting or by stopping its cluster. */
-  #wasAnswered: boolean | undefined;
+  /** False from a write that no recent check precedes, until a check is answered. */
+  #wasAnswered = false;
 
   constructor(router: Router, writer: SpaceWriter, space: string) {
     this.#router = router;
@@ -41,8 +41,10 @@ export class IndexCheck {
   }
 
   beforeWrite(key: Key): void {
-    const isDue = this.#router.nowMs() >= this.#askedAtMs + intervalMs || earlyChecks.has(this.#writer.writes);
-    if (isDue && this.#running === 0) void this.#check([{ key, version: Infinity }]);
+    const isOutdated = this.#router.nowMs() >= this.#askedAtMs + intervalMs;
+    if (isOutdated) this.#wasAnswered = false;
+    if ((isOutdated || earlyChecks.has(this.#writer.writes)) && this.#running === 0)
+      void this.#check([{ key, version: Infinity }]);
   }
 
   /** `version` is Infinity if the outcome is unknown. */
@@ -95,10 +97,7 @@ export class IndexCheck {
     this.#running++;
     const built = await builtIndexes(router, this.#space, { outlivesClose: true, timeoutMs }).catch(() => undefined);
     this.#running--;
-    if (built === undefined) {
-      if (this.#isConnected && (starting.length > 0 || this.#wasAnswered === undefined)) this.#wasAnswered = false;
-      return;
-    }
+    if (built === undefined) return;
     this.#wasAnswered = true;
     if (!this.#writer.mayReadIndexes)
       this.#warnOfUnchecked(
@@ -116,8 +115,10 @@ export class IndexCheck {
 
   /** If the check beside the last writes was answered, a warning would be wrong unless an index was built in that second. */
   #giveUp(): void {
-    if (this.#wasAnswered === false)
-      this.#warnOfUnchecked('The check got no answer. db.reindex(space) repairs the indexes.');
+    if (!this.#wasAnswered)
+      this.#warnOfUnchecked(
+        'The check got no answer. Await db.close() before you end the process or stop the cluster.',
+      );
     this.#unchecked.clear();
     this.#unschedule();
   }

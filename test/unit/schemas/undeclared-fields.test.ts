@@ -273,7 +273,10 @@ describe('without a version, a write names an erased field', () => {
       await db.setMany(ids(300).map((i) => [rows(i), {}]));
       for (const node of cluster.nodes) cluster.crash(node);
       await db.close();
-      expect(warnings).toEqual([expect.stringMatching(/not checked .* A read failed with closed/)]);
+      expect(warnings).toEqual([
+        expect.stringMatching(/not checked .* A read failed with closed/),
+        expect.stringContaining('not checked for built indexes'),
+      ]);
     }));
 
   it('of one listed row among many with another field', () =>
