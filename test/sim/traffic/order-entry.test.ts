@@ -8,17 +8,12 @@ import { CountedCluster } from './cluster.ts';
 
 const steady = (baseMs) => ({ baseMs, jitterMs: 0, tailChance: 0, tailMs: 0 });
 /** A round trip takes one millisecond. */
-const machines = {
-  // Other seeds give 9 to 10.7 frames per call, depending on the order of conflicts.
-  seed: 'orders 1',
-  network: { latency: steady(0.5) },
-  disk: { flush: steady(0.01) },
-};
+const machines = { network: { latency: steady(0.5) }, disk: { flush: steady(0.01) } };
 const sizes = { warehouses: 3, items: 500, districts: 4, customers: 30, names: 10, orders: 5 };
 const calls = 300;
 
-it('order entry needs few messages under contention, and hardly reruns without it', { timeout: 120_000 }, async () => {
-  const { world, clients } = await CountedCluster.start(3, 4, machines, 2 ** 24);
+async function underContention(seed) {
+  const { world, clients } = await CountedCluster.start(3, 4, { ...machines, seed: `orders ${seed}` }, 2 ** 24);
   const random = world.random.fork('inputs');
   const inputs = new Inputs(
     sizes,
@@ -43,7 +38,11 @@ it('order entry needs few messages under contention, and hardly reruns without i
   world.network.onSent = (_from, _to, frame) => void frames.push(decodeFrame(frame).length);
   await together();
   expect(frames.reduce((sum, messages) => sum + messages) / calls).toBeLessThanOrEqual(18);
-  expect(frames.length / calls).toBeLessThanOrEqual(10);
+  return { world, inputs, handles, framesPerCall: frames.length / calls };
+}
+
+it('order entry needs few messages under contention, and hardly reruns without it', { timeout: 240_000 }, async () => {
+  const { world, inputs, handles, framesPerCall } = await underContention(1);
 
   let runs = 0;
   const orderMs = [];
@@ -56,4 +55,9 @@ it('order entry needs few messages under contention, and hardly reruns without i
   expect(runs / calls).toBeLessThanOrEqual(1.05);
   expect(orderMs.reduce((sum, ms) => sum + ms) / orderMs.length).toBeLessThanOrEqual(3.1);
   expect((await world.settle(handles[0].audit())).broken).toEqual([]);
+
+  // One seed gives 9 to 10.7 frames per call, depending on the order of conflicts.
+  const counts = [framesPerCall];
+  for (const seed of [2, 3, 4, 5, 6]) counts.push((await underContention(seed)).framesPerCall);
+  expect(counts.reduce((sum, count) => sum + count) / counts.length).toBeLessThanOrEqual(10);
 });
