@@ -22,6 +22,14 @@ interface History {
   readonly oldestRow: number;
   /** The last program that began to write with a version that is not in force yet: its builds, by the name of the index. */
   readonly deployed?: { readonly version: number; readonly builds: readonly (readonly [string, string])[] };
+  /** While no version is in force: the indexes of the first program that has written with each version. */
+  readonly adopted?: readonly Adopted[];
+}
+
+export interface Adopted {
+  readonly version: number;
+  /** `keptSince` is the lowest version whose values the index has, according to `keepsIndexes`. */
+  readonly indexes: readonly (RecordedIndex & { readonly keptSince: number })[];
 }
 
 /** An index that was built without a version has no fingerprint. */
@@ -35,7 +43,7 @@ export function historyOf({ details }: SpaceRecord): History {
 export const oldestRowOf = (record: SpaceRecord): number => historyOf(record).oldestRow;
 
 /** The gateway manages the indexes of a table itself. */
-function recordedIndexesOf({ indexes }: SpaceDefinition): RecordedIndex[] {
+export function recordedIndexesOf({ indexes }: SpaceDefinition): RecordedIndex[] {
   return indexes
     .filter(({ isOfTable }) => !isOfTable)
     .map(({ name, isUnique, isGlobal, fingerprint, source, build }) => ({
@@ -173,8 +181,7 @@ export function requireCompatible(space: SpaceDefinition, record: SpaceRecord): 
   }
   if (version > record.version) return;
   const advice = 'Raise the version, and run db.migrate(space).';
-  const [own, recorded] = [recordedIndexesOf(space), record.indexes];
-  const index = (firstMissing(own, recorded) ?? firstMissing(recorded, own))?.name;
+  const index = firstDifferent(recordedIndexesOf(space), record.indexes)?.name;
   if (index !== undefined)
     throw refusal(
       `the index ${inspect(index)} differs from the recorded definition of that version, perhaps in a constant or helper`,
@@ -184,6 +191,9 @@ export function requireCompatible(space: SpaceDefinition, record: SpaceRecord): 
   if (space.versioning?.functions.includes(version) === true && !functions.includes(version))
     throw refusal('that version was put into force without its migration function', advice);
 }
+
+export const firstDifferent = (a: readonly RecordedIndex[], b: readonly RecordedIndex[]): RecordedIndex | undefined =>
+  firstMissing(a, b) ?? firstMissing(b, a);
 
 function firstMissing(some: readonly RecordedIndex[], others: readonly RecordedIndex[]): RecordedIndex | undefined {
   return some.find(

@@ -11,6 +11,7 @@ import { indexesInForce, outdated, requireCompatible, requireKept } from '../../
 import { knownRecord, lastStored, readRecord, recordFor } from '../../schemas/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
+import { recordIndexes } from './adopted-indexes.ts';
 import { announceBuild, warnOfOwnBuild } from './build-notices.ts';
 import { builtIndexes } from './built-indexes.ts';
 import { isRecorded, recordIfEmpty } from './first-record.ts';
@@ -75,6 +76,7 @@ async function decide(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?
     // A migration that has begun meanwhile may be rebuilding the index.
     if (refusal !== undefined && (await readRecord(router, space.name)).version > 0) return decide(db, space);
     if (refusal !== undefined) throw refusal;
+    await recordIndexes(router, space, record);
   } else if (record.version < version) requireKept(space, record.indexes, record.version);
   if (openFunctions(space, record).length > 0) {
     await recordForWrite(router, space, record);

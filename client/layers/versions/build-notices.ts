@@ -31,7 +31,7 @@ export function warnOfOwnBuild(router: Router, space: SpaceDefinition, { indexes
   }
 }
 
-/** Nodes keep builds apart only once a version is in force. */
+/** For builds that adopted-indexes.ts can show to be neither equal nor different. */
 function warnOfSecondBuild(router: Router, space: SpaceDefinition, record: SpaceRecord): void {
   const { deployed } = historyOf(record);
   if (record.version > 0 || deployed === undefined) return;
@@ -46,17 +46,21 @@ function warnOfSecondBuild(router: Router, space: SpaceDefinition, record: Space
   );
 }
 
+/** A command has another build than the application, and a refusal would be an entry in the audit log. */
+export async function mayRecordBuild(router: Router, space: SpaceDefinition): Promise<boolean> {
+  if (routersOfCommands.has(router)) return false;
+  const [{ readable }, families] = [await rightsOf(router, {}), encodePrefix([[space.tenant?.name ?? space.name]])];
+  return readable.some((prefix) => isUnder(prefix, families));
+}
+
 /** Tells a later migration which build runs its version. No write depends on that, so none waits for it or fails with it. */
 export function announceBuild(router: Router, space: SpaceDefinition, record: SpaceRecord): void {
   const [writer, { version }] = [writerOf(router, space), schemaVersionFor(space)];
   warnOfSecondBuild(router, space, record);
-  if (writer.announcedVersion >= version || routersOfCommands.has(router) || withDeployed(space, record) === undefined)
-    return;
+  if (writer.announcedVersion >= version || withDeployed(space, record) === undefined) return;
   writer.announcedVersion = version;
   const announce = async (): Promise<void> => {
-    // A refusal would be an entry in the audit log.
-    const [{ readable }, families] = [await rightsOf(router, {}), encodePrefix([[space.tenant?.name ?? space.name]])];
-    if (readable.some((prefix) => isUnder(prefix, families)))
+    if (await mayRecordBuild(router, space))
       await changeRecord(router, space.name, (now) => {
         warnOfSecondBuild(router, space, now);
         return withDeployed(space, now);

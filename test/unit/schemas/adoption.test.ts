@@ -80,16 +80,18 @@ it.each([
   ),
 );
 
+const unreadable = () => space('user', { version: 1, by: { city: ((name, u) => u[name]).bind(null, 'city') } });
+
 it.each([
-  ['another function', space('user', { version: 1, by: { city: (u) => u.town ?? u.city } }), 1],
-  ['the same function', define(1), 0],
-  ['the same function in a higher version', define(2), 0],
-])('warns of a second build only if it differs: %s', (_name, second, count) =>
+  ['an unreadable function', unreadable(), unreadable(), 1],
+  ['the same function', user, define(1), 0],
+  ['the same function in a higher version', user, define(2), 0],
+])('warns of a second build only if it may differ: %s', (_name, first, second, count) =>
   run(async ({ db, cluster, sleep }) => {
     await db.set(before(0), { city: 'Oslo' });
     const other = await cluster.connect();
     const warnings = [warningsOf(db), warningsOf(other)];
-    await Promise.all([db.set(user(1), { city: 'Oslo' }), other.set(second(2), { city: 'Oslo' })]);
+    await Promise.all([db.set(first(1), { city: 'Oslo' }), other.set(second(2), { city: 'Oslo' })]);
     await sleep(2_000);
     expect(warnings.flat().filter((text) => text.includes('another build'))).toHaveLength(count);
   }),
@@ -165,4 +167,33 @@ it('does not repeat a transaction that only reads when a turn ends', () =>
       return tx.count(user.by.city.equals('Oslo'));
     };
     expect(await db.transaction(count, { maxAttempts: 1 })).toBe(1);
+  }));
+
+const mailing = (email, more = {}) => space('user', { version: 1, by: { email }, unique: ['email'], ...more });
+const exact = (u) => u.email;
+
+it.each([
+  ['other results', mailing((u) => u.email.toLowerCase())],
+  ['an edit that no made-up row shows', mailing((u) => u.email.replace(/\+news@/, '@'))],
+  ['a further index', mailing(exact, { by: { email: exact, city: (u) => u.city } })],
+])('of two first writers of one version, it refuses one with %s', (_name, edited) =>
+  run(async ({ db, cluster }) => {
+    await db.set(mailing(exact, { version: undefined })(0), { email: 'zoe@example.com' });
+    const [other, row] = [await cluster.connect(), { email: 'Ann+news@example.com' }];
+    const outcomes = await Promise.allSettled([db.set(mailing(exact)(1), row), other.set(edited(2), row)]);
+    expect(outcomes.flatMap(({ reason }) => reason?.code ?? [])).toEqual(['space-outdated']);
+    await other.migrate(edited);
+    await expect(other.set(edited(3), row)).rejects.toMatchObject({ code: 'unique-violation' });
+  }),
+);
+
+it('needs keepsIndexes for another function in a higher version, and allows a rollback', () =>
+  run(async ({ db }) => {
+    warningsOf(db);
+    const reworded = (migrations) => mailing((u) => u.email.slice(0), { version: 2, migrations });
+    await db.set(mailing(exact, { version: undefined })(0), { email: 'a' });
+    await db.set(mailing(exact)(1), { email: 'b' });
+    await expect(db.set(reworded()(2), { email: 'c' })).rejects.toMatchObject({ code: 'space-outdated' });
+    await db.set(reworded({ 2: { keepsIndexes: ['email'] } })(2), { email: 'c' });
+    await expect(db.set(mailing(exact)(3), { email: 'c' })).rejects.toMatchObject({ code: 'unique-violation' });
   }));
