@@ -1,15 +1,18 @@
 /** Finds the stored fields that a write would erase without knowing them, in a row that is not newer than the writer. */
 import { isDeepStrictEqual } from 'node:util';
-import { noFields, undeclaredFields, type UndeclaredField } from '../formats/declared-fields.ts';
+import { namesField, noFields, undeclaredFields, type UndeclaredField } from '../formats/declared-fields.ts';
 import { DtpError } from '../wire/errors.ts';
 import { withoutExpiry } from '../wire/values/expiry.ts';
+import { schemaVersionOf } from '../wire/values/schema-version.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
 import { droppedFields, pathText, valueAt, type FieldPath } from './field-paths.ts';
+import { Computation } from './identity/computation.ts';
 import { isPlainObject } from './indexes.ts';
 import type { Key } from './keys.ts';
 import type { Validator } from './schema.ts';
 import { spaceOf, type SpaceDefinition } from './space.ts';
 import { convertedOf } from './stored.ts';
+import type { MigrationFunction } from './versions.ts';
 
 export interface Omission {
   /** The row after the migration functions. */
@@ -31,7 +34,15 @@ export const keepsFields = (space: SpaceDefinition): boolean =>
 export function omissionOf(key: Key, before: Uint8Array, after: Uint8Array): Omission | undefined {
   const validator = spaceOf(key)?.validator as Validator;
   const { shape } = validator.declared;
-  const stored = inputOf(key, validator, before);
+  let stored: unknown;
+  try {
+    stored = validator.inputFor(key, convertedOf(key, before));
+  } catch (error) {
+    // Without a version, the write warns.
+    if (spaceOf(key)?.versioning === undefined || !(error instanceof DtpError || validator.migrate !== undefined))
+      throw error;
+    return omissionOfRepair(spaceOf(key) as SpaceDefinition, before, after);
+  }
   if (undeclaredFields(shape, stored, undefined, 1).length === 0) return undefined;
   const omitted = undeclaredFields(shape, stored, decodeValue(withoutExpiry(after)));
   if (omitted.length === 0) return undefined;
@@ -66,14 +77,24 @@ export function omissionOf(key: Key, before: Uint8Array, after: Uint8Array): Omi
   return { stored, visible: output.value, fields: stripped, passed };
 }
 
-/** Undefined for a row that no function can convert, whose replacement is its repair. Without a version it throws, and the write warns. */
-function inputOf(key: Key, validator: Validator, stored: Uint8Array): unknown {
-  try {
-    return validator.inputFor(key, convertedOf(key, stored));
-  } catch (error) {
-    if (spaceOf(key)?.versioning !== undefined && (error instanceof DtpError || validator.hasMigrate)) return undefined;
-    throw error;
-  }
+/** For a row that no function can convert. The program knows the fields that its schema declares, and those that its functions read. */
+function omissionOfRepair({ validator, versioning }: SpaceDefinition, before: Uint8Array, after: Uint8Array): Omission {
+  const [{ declared, migrate }, stored] = [validator as Validator, decodeValue(withoutExpiry(before))];
+  const pending = versioning?.conversions.filter(({ version }) => version > schemaVersionOf(before).version) ?? [];
+  const functions = migrate === undefined ? pending.map(({ convert }) => convert) : [migrate];
+  const fields = undeclaredFields(declared.shape, stored, decodeValue(withoutExpiry(after)))
+    .filter(
+      ({ path }) => !namesField(declared.shape, path) && !functions.some((each) => fieldsReadBy(each).has(path.at(-1))),
+    )
+    .map(({ path }) => ({ path, kind: 'unknown' }) as const);
+  return { stored, visible: stored, fields, passed: [] };
+}
+
+const readFields = new WeakMap<MigrationFunction, ReadonlySet<unknown>>();
+
+function fieldsReadBy(fn: MigrationFunction): ReadonlySet<unknown> {
+  if (!readFields.has(fn)) readFields.set(fn, new Computation(fn).fields);
+  return readFields.get(fn) as ReadonlySet<unknown>;
 }
 
 export function without(value: unknown, fields: readonly { readonly path: FieldPath }[]): unknown {

@@ -97,8 +97,8 @@ export class Validator {
     return declaredFieldsOf(this.#schema);
   }
 
-  get hasMigrate(): boolean {
-    return this.#migrate !== undefined;
+  get migrate(): Migrate | undefined {
+    return this.#migrate;
   }
 
   /** Whether reading the stored value calls the option `migrate`. */

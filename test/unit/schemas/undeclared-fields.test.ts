@@ -300,3 +300,25 @@ it('without a version, the check does not fail a write whose schema has a lazy p
     for (const a of 'xy') await db.set(key, { a });
     expect(await db.get(key)).toEqual({ a: 'y' });
   }));
+
+const renaming = ({ assignee, ...rest }) => ({ ...rest, owner: assignee.trim() });
+
+it.each([
+  ['a function', 2, { migrations: { 2: renaming } }],
+  ['the option migrate', 1, { migrate: renaming }],
+])('the repair of a row for which %s throws erases no field that the program does not name', (_, version, more) =>
+  run(async ({ db }) => {
+    const [current, repaired] = [ticket(z.object({ owner: z.string() }), version, more), { owner: 'ann' }];
+    await db.set(['ticket', 1], { assignee: 7 });
+    await db.set(['ticket', 2], { assignee: 7, private: true });
+    await db.set(current(1), repaired);
+    for (const write of [
+      () => db.set(current(2), repaired),
+      () => db.transaction((tx) => tx.set(current(2), repaired)),
+    ])
+      await expect(write()).rejects.toMatchObject(outdated({ reason: 'undeclared-field', path: ['private'] }));
+    await db.delete(current(2));
+    await db.set(current(2), repaired);
+    expect([await db.get(['ticket', 1]), await db.get(['ticket', 2])]).toEqual([repaired, repaired]);
+  }),
+);
