@@ -17,6 +17,11 @@ export interface MigrationStep<Name extends string = string> {
   keepsIndexes?: readonly Name[] | undefined;
   /** The fields that this version removes, such as `lines.*.note`. Writes and `db.migrate` may erase them. */
   dropFields?: readonly string[] | undefined;
+  /**
+   * Names the program's source, as the hash of its commit does. If parts of `convert` cannot be compared, all processes of one revision
+   * may convert rows. By default only one process may.
+   */
+  revision?: string | undefined;
 }
 
 /** By the version that they convert to. `null` stands for a function that was removed, so that older rows are refused. */
@@ -29,6 +34,7 @@ interface Step {
   readonly convert: MigrationFunction | null | undefined;
   readonly keepsIndexes: readonly string[];
   readonly dropFields?: readonly string[];
+  readonly revision?: string | undefined;
 }
 
 export interface Conversion {
@@ -36,12 +42,18 @@ export interface Conversion {
   /** The version of the function before it, or 1. */
   readonly previous: number;
   readonly convert: MigrationFunction;
+  readonly revision: string | undefined;
 }
 
 /** The record of a space has room for the hashes of this many of the latest functions, and for the names of the others. */
 const hashedMax = 16;
 
-const stepNames: Record<keyof MigrationStep, true> = { convert: true, keepsIndexes: true, dropFields: true };
+const stepNames: Record<keyof MigrationStep, true> = {
+  convert: true,
+  keepsIndexes: true,
+  dropFields: true,
+  revision: true,
+};
 
 /** It is also the schema version of the rows that its definition writes. */
 export class Versioning implements SchemaVersion {
@@ -72,6 +84,7 @@ export class Versioning implements SchemaVersion {
         version: step.version,
         previous: this.oldestReaderAt(step.version - 1),
         convert: step.convert as MigrationFunction,
+        revision: step.revision,
       }));
   }
 
@@ -138,9 +151,9 @@ function stepOf(name: string, given: unknown, newest: number, indexes: readonly 
   if (given === null || typeof given === 'function')
     return { version, convert: given as MigrationFunction | null, keepsIndexes: [] };
   if (!isPlainObject(given))
-    throw invalid(argument, 'a function, { convert, keepsIndexes, dropFields } or null', given);
+    throw invalid(argument, 'a function, { convert, keepsIndexes, dropFields, revision } or null', given);
   refuseUnknown(given, stepNames, argument);
-  const { convert, keepsIndexes = [], dropFields = [] } = given;
+  const { convert, keepsIndexes = [], dropFields = [], revision } = given;
   // A function that is undefined by mistake, as in an import cycle, would leave the rows unconverted.
   if ('convert' in given && typeof convert !== 'function') throw invalid(`${argument}.convert`, 'a function', convert);
   // An earlier step may name an index that has been dropped since.
@@ -149,8 +162,12 @@ function stepOf(name: string, given: unknown, newest: number, indexes: readonly 
     throw invalid(`${argument}.keepsIndexes`, `an array of names from by (${indexes.join(', ')})`, keepsIndexes);
   if (!Array.isArray(dropFields) || !dropFields.every((field) => typeof field === 'string'))
     throw invalid(`${argument}.dropFields`, 'an array of the names of fields', dropFields);
+  if (revision !== undefined && typeof revision !== 'string')
+    throw invalid(`${argument}.revision`, 'a string', revision);
   return {
     version,
+    // An environment variable that is empty by mistake would be the same in all revisions.
+    revision: revision?.trim() || undefined,
     dropFields,
     convert: convert as MigrationFunction | undefined,
     keepsIndexes: keepsIndexes as string[],

@@ -14,13 +14,7 @@ import { spaceNameOf, spaceOf, tenantSpaceNameOf } from '../../keys/space.ts';
 import type { Definitions } from '../../layers/definitions.ts';
 import { recordForTools } from '../../layers/versions/newest-version.ts';
 import { routerOf } from '../../router-of.ts';
-import {
-  functionNamed,
-  isOther,
-  isSameName,
-  openFunctions,
-  unconfirmedNameOf,
-} from '../../schemas/functions/recorded.ts';
+import { functionNamed, isOther, isSameName, nameOf, openFunctions } from '../../schemas/functions/recorded.ts';
 import { changeRecord } from '../../schemas/records.ts';
 import { featureRange } from '../../wire/placement/feature-range.ts';
 import { isTupleKey } from '../../wire/placement/tuple-keys.ts';
@@ -33,7 +27,7 @@ function namesIn(record: SpaceRecord, name: string, definitions?: Definitions): 
   const space = definitions?.spaces.get(name);
   const others = space === undefined ? [] : openFunctions(space, record).filter(isOther);
   const own = space?.versioning?.conversions.filter(({ version }) => !others.some((each) => each.version === version));
-  return [...new Set([...(record.functions ?? []).map((each) => each.name), ...(own ?? []).map(unconfirmedNameOf)])];
+  return [...new Set([...(record.functions ?? []).map((each) => each.name), ...(own ?? []).map(nameOf)])];
 }
 
 const versionOf = (name: string): number => functionNamed(name).version;

@@ -21,7 +21,6 @@ import {
   isAlike,
   isOther,
   mayWrite,
-  nameOf,
   openFunctions,
   otherFunctionError,
   type Finding,
@@ -106,7 +105,7 @@ export async function refuseEarlyConversions(router: Router, space: SpaceDefinit
     );
   const early = earlyIn(lastStored(router, space.name)?.record) && earlyIn((await readCopy(router, space.name)).record);
   if (early === undefined) return;
-  const [migration, name] = [early.version, nameOf(early)];
+  const { version: migration, confirmation: name } = early;
   throw outdated(
     space,
     `its function for version ${migration} has converted rows for this process, and may differ from the one that has migrated them`,

@@ -1,6 +1,7 @@
 /** Keeps two migration functions from sharing a version number: the record has the function before any row of that version exists. */
 import type { Router } from '../../connection/routing.ts';
 import type { RecordedFunction, SpaceRecord } from '../../formats/space-record.ts';
+import { hashOf } from '../../keys/identity/scopes.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import type { Conversion, Versioning } from '../../keys/versions.ts';
 import type { OperationOptions } from '../../options.ts';
@@ -18,27 +19,48 @@ export interface Finding extends Conversion {
   readonly likeness: Likeness | 'hidden' | 'unrecorded' | 'other history';
   /** No stored row needs the function. */
   readonly isUsedUp: boolean;
+  /** The name for `acceptFunctions`. */
+  readonly confirmation: string;
 }
 
-export const nameOf = ({ version, previous, convert }: Conversion): string =>
+const codeNameOf = ({ version, previous, convert }: Conversion): string =>
   `${version}-${identityOf(convert).nameAfter(previous)}`;
-/** Until a function with hidden parts is confirmed, its recorded name ends with the token of those parts. */
-export function unconfirmedNameOf(conversion: Conversion): string {
-  const { token } = identityOf(conversion.convert);
-  return token === undefined ? nameOf(conversion) : `${nameOf(conversion)}.${token}`;
+
+/** Stands for the hidden parts, if there are any. */
+function tokenOf({ convert, revision }: Conversion): string | undefined {
+  const { token } = identityOf(convert);
+  return token === undefined || revision === undefined ? token : hashOf([revision]).slice(0, 8);
+}
+
+export function nameOf(conversion: Conversion): string {
+  const token = tokenOf(conversion);
+  return token === undefined ? codeNameOf(conversion) : `${codeNameOf(conversion)}.${token}`;
+}
+
+const isOfOneProcess = (conversion: Conversion): boolean =>
+  conversion.revision === undefined && tokenOf(conversion) !== undefined;
+
+/**
+ * The token of a process means nothing to the next one, which confirms the function. So the confirmation names the recorded functions
+ * instead. It then holds only once, and covers no later edit if it stays in the program.
+ */
+function confirmationOf(conversion: Conversion, { functions = [] }: SpaceRecord): string {
+  if (!isOfOneProcess(conversion)) return nameOf(conversion);
+  const recorded = functions.filter(({ version }) => version === conversion.version).map(({ name }) => name);
+  return `${codeNameOf(conversion)}.${hashOf(recorded).slice(0, 8)}`;
 }
 
 const tokenIn = (name: string): string | undefined => name.split('.')[2];
 export const isFunctionName = (name: string): boolean =>
   /^[1-9]\d{0,4}-[\da-f]{12}(?:\.[\da-f]{6}(?:\.[\da-f]{8})?)?$/.test(name);
 export const functionNamed = (name: string): RecordedFunction => ({ version: Number.parseInt(name, 10), name });
-/** If the code of one hides nothing, the other differs from it only in side effects. A confirmed name covers all tokens. */
+/** If the code of one hides nothing, the other differs from it only in side effects. */
 export const isSameName = (a: string, b: string): boolean => a === b || a.startsWith(`${b}.`) || b.startsWith(`${a}.`);
 
 function likenessOf(conversion: Conversion, record: SpaceRecord): Finding['likeness'] {
   const { version, previous, convert } = conversion;
   const likenessTo = ({ name, hashes }: RecordedFunction): Finding['likeness'] => {
-    if (hashes === undefined) return isSameName(name, nameOf(conversion)) ? 'same' : 'unproven';
+    if (hashes === undefined) return isSameName(name, codeNameOf(conversion)) ? 'same' : 'unproven';
     // A row names only its last function. One that is used up may have been deleted, which other checks deal with.
     const isRelated =
       hashes.previous === previous || (hashes.previous > previous && hashes.previous <= oldestRowOf(record));
@@ -47,8 +69,8 @@ function likenessOf(conversion: Conversion, record: SpaceRecord): Finding['liken
   const found = (record.functions ?? [])
     .filter((each) => each.version === version)
     .map((each) => {
-      const [likeness, token] = [likenessTo(each), tokenIn(each.name)];
-      return likeness === 'same' && token !== undefined && token !== identityOf(convert).token ? 'hidden' : likeness;
+      const likeness = likenessTo(each);
+      return likeness === 'same' && tokenIn(each.name) !== tokenOf(conversion) ? 'hidden' : likeness;
     });
   if (found.includes('same')) return 'same';
   return found.find((each) => each === 'hidden' || each === 'alike') ?? found[0] ?? 'unrecorded';
@@ -67,7 +89,12 @@ export function openFunctions({ versioning }: SpaceDefinition, record: SpaceReco
       const [likeness, isUsedUp] = [likenessOf(each, record), each.version <= oldestRowOf(record)];
       // A name cannot tell an edit from other wording, which must not begin to stop a program when its function grows old.
       const isTolerated = likeness === 'unproven' && isUsedUp && each.version < versioning.oldestHashed;
-      return { ...each, likeness: isTolerated ? 'alike' : likeness, isUsedUp };
+      return {
+        ...each,
+        likeness: isTolerated ? 'alike' : likeness,
+        isUsedUp,
+        confirmation: confirmationOf(each, record),
+      };
     })
     .filter(({ likeness }) => likeness !== 'same');
   findings.set(record, (findings.get(record) ?? new WeakMap()).set(versioning, open));
@@ -83,15 +110,21 @@ const isRefused = (finding: Finding): boolean => isOther(finding) && !mayWrite(f
 export const howToConfirm = (name: string): string =>
   `call db.migrate(space, { acceptFunctions: ['${name}'] }), or run dtp migrate --accept-function ${name}.`;
 
+const revisionAdvice = ({ version }: Conversion): string =>
+  `To let all processes of one source convert rows, set migrations.${version}.revision to the hash of its commit.`;
+
 export function otherFunctionError(space: SpaceDefinition, finding: Finding): DtpError {
-  const [{ version, likeness }, name] = [finding, nameOf(finding)];
+  const { version, likeness, confirmation: name } = finding;
   if (likeness === 'hidden') {
     const { hidden } = identityOf(finding.convert);
+    const [user, limit] = isOfOneProcess(finding)
+      ? ['process', ` That holds only for the process that confirms it. ${revisionAdvice(finding)}`]
+      : ['program', ''];
     return outdated(
       space,
-      `its function for version ${version} has parts that cannot be compared with those of the process that used it first: ` +
+      `its function for version ${version} has parts that cannot be compared with those of the ${user} that used it first: ` +
         hidden.join(', '),
-      `If they were edited since, undo that. To confirm that they are unchanged and will stay so, ${howToConfirm(name)}`,
+      `If they were edited since, undo that. To confirm that they are unchanged, ${howToConfirm(name)}${limit}`,
       { migration: version, function: name, hidden },
     );
   }
@@ -114,29 +147,19 @@ export function requireSameFunctions(
   record: SpaceRecord,
   accepted: readonly string[] = [],
 ): void {
-  const refused = openFunctions(space, record).find((each) => isRefused(each) && !accepted.includes(nameOf(each)));
+  const refused = openFunctions(space, record).find((each) => isRefused(each) && !accepted.includes(each.confirmation));
   if (refused !== undefined) throw otherFunctionError(space, refused);
 }
 
 /** A developer with one process would otherwise first see the refusal in production. */
-export function warningsOfHiddenParts(
-  space: SpaceDefinition,
-  record: SpaceRecord,
-  accepted: readonly string[] = [],
-): string[] {
-  const confirmed = [...accepted, ...(record.functions ?? []).map(({ name }) => name)];
+export function warningsOfHiddenParts(space: SpaceDefinition, record: SpaceRecord): string[] {
   return (space.versioning?.conversions ?? [])
-    .filter(
-      (each) =>
-        each.version > oldestRowOf(record) &&
-        identityOf(each.convert).hidden.length > 0 &&
-        !confirmed.includes(nameOf(each)),
-    )
+    .filter((each) => each.version > oldestRowOf(record) && isOfOneProcess(each))
     .map(
       (each) =>
         `The function for version ${each.version} of space ${inspect(space.name)} has parts that cannot be compared between ` +
         `processes: ${identityOf(each.convert).hidden.join(', ')}. So until the migration has finished, only one process can ` +
-        `convert or write rows. To confirm that nobody will edit these parts, ${howToConfirm(nameOf(each))}`,
+        `convert or write rows. ${revisionAdvice(each)}`,
     );
 }
 
@@ -149,9 +172,9 @@ function withFunctions(
   requireSameFunctions(space, record, accepted);
   const { oldestHashed } = space.versioning as Versioning;
   const own = openFunctions(space, record)
-    .filter((each) => !isOther(each) || accepted.includes(nameOf(each)))
+    .filter((each) => !isOther(each) || accepted.includes(each.confirmation))
     .map((each) => ({
-      ...functionNamed(accepted.includes(nameOf(each)) ? nameOf(each) : unconfirmedNameOf(each)),
+      ...functionNamed(nameOf(each)),
       ...(each.version >= oldestHashed && { hashes: { ...identityOf(each.convert).hashes, previous: each.previous } }),
     }));
   const known = [...(record.functions ?? []), ...own];

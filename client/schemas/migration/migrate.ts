@@ -71,8 +71,7 @@ async function tryMigration(db: Handle, given: AnySpace, options: MigrateOptions
   const dropFields = [...named, ...defined.versioning.droppedSince(record.version)];
   const target = await targetOf(db, defined, calls);
   if (isDryRun) {
-    for (const warning of warningsOfHiddenParts(defined, record, acceptFunctions))
-      routerOf(db).environment.warn?.(warning);
+    for (const warning of warningsOfHiddenParts(defined, record)) routerOf(db).environment.warn?.(warning);
     const afterPage = (rows: number): void => onProgress?.({ phase: 'checking', rows, rewritten: 0 });
     return new RowCheck(db, target.space, { calls, dropFields, afterPage }).run();
   }

@@ -66,9 +66,9 @@ const importOldRow = ({ defined, write }) =>
   defined('import', write('old.jsonl', '{"key":["price",1],"value":0.29}'), '--schema-version', '1');
 
 it('an import needs a confirmation to convert with a part that cannot be compared', async () => {
-  const source = `const times = ((a, b) => a * b).bind(null, 100);
-    export const price = space('price', { version: 2, migrations: { 2: (n) => times(n) } });`;
-  const [target, { app }] = [await project(source), await project(source)];
+  const source = (revision) => `const times = ((a, b) => a * b).bind(null, 100);
+    export const price = space('price', { version: 2, migrations: { 2: { convert: (n) => times(n), revision: '${revision}' } } });`;
+  const [target, { app }] = [await project(source('b')), await project(source('a'))];
   await target.db.migrate(app.price);
   const outcome = await importOldRow(target);
   expect(outcome).toMatchObject(refused);

@@ -7,8 +7,13 @@ import { identityOf } from '../../../client/schemas/functions/identity.ts';
 import { outdated, run, warningsOf } from './programs.ts';
 
 const first = space('price', { version: 1 });
-const using = (Price) => space('price', { version: 2, migrations: { 2: (n) => Price.parse(n) * 100 } });
-const capped = (limit = 5_000) => using(z.number().transform((n) => Math.min(n, limit)));
+const using = (Price, revision) =>
+  space('price', { version: 2, migrations: { 2: { convert: (n) => Price.parse(n) * 100, revision } } });
+const capped = (limit = 5_000, revision = undefined) =>
+  using(
+    z.number().transform((n) => Math.min(n, limit)),
+    revision,
+  );
 const refused = outdated({ migration: 2, hidden: ['Price.parse'] });
 
 it('an edit that no made-up row shows converts no row', () =>
@@ -17,7 +22,7 @@ it('an edit that no made-up row shows converts no row', () =>
     const { version: at } = await db.set(first(1), 7_000);
     const warnings = warningsOf(db);
     await db.set(own(2), 5);
-    expect(warnings).toEqual([expect.stringMatching(/Price\.parse.*acceptFunctions/)]);
+    expect(warnings).toEqual([expect.stringMatching(/Price\.parse.*revision/)]);
     for (const call of [() => other.get(edited(1)), () => other.set(edited(3), 1), () => other.migrate(edited)])
       await expect(call()).rejects.toMatchObject(refused);
 
@@ -40,16 +45,40 @@ it('several processes migrate at their start, without a confirmation or a warnin
     expect(await Promise.all([1, 2, 3].map(start))).toEqual([[301], [301], [301]]);
   }));
 
-it('the name from the dry run confirms the function for all processes, but not an edit that a made-up row shows', () =>
+const stopping = {
+  onProgress({ rewritten }) {
+    if (rewritten > 0) throw new Error('Stopped.');
+  },
+};
+const confirming = async (refusal) => ({ acceptFunctions: [(await refusal.catch((error) => error)).details.function] });
+
+it.each([
+  ['process', []],
+  ['process, if the revision is empty', ['', '', '']],
+  ['revision', ['a', 'b', 'c']],
+])('a confirmation that stays in the program covers one %s', (_, [a, b, c]) =>
+  run(async ({ db }) => {
+    await db.setMany(Array.from({ length: 1_500 }, (_, i) => [first(i), 7_000]));
+    warningsOf(db);
+    await db.set(capped(5_000, a)(0), 500_000);
+    const [resumed, confirmation] = [capped(5_000, b), await confirming(db.get(capped(5_000, b)(1)))];
+    await expect(db.migrate(resumed, { ...confirmation, ...stopping })).rejects.toThrow('Stopped.');
+    for (const options of [{}, confirmation])
+      await expect(db.migrate(capped(9_000, c), options)).rejects.toMatchObject(refused);
+    await db.migrate(resumed, confirmation);
+    expect(new Set((await db.list(['price']).toArray()).map(({ value }) => value))).toEqual(new Set([500_000]));
+    await db.migrate(capped(5_000, c), confirmation);
+  }),
+);
+
+it('all processes of a revision convert rows, unless a made-up row shows an edit', () =>
   run(async ({ db, cluster }) => {
     const [{ version: at }, warnings] = [await db.set(first(1), 3), warningsOf(db)];
-    await db.migrate(capped(), { dryRun: true });
-    const acceptFunctions = [/\['(.+)'\]/.exec(warnings[0])[1]];
-    await db.set(capped()(2), 5);
-    await db.migrate(capped(), { acceptFunctions });
+    for (const id of [2, 3]) await db.set(capped(5_000, 'a')(id), 5);
+    await db.migrate(capped(5_000, 'a'));
     const past = await (await cluster.connect()).snapshot({ at });
-    expect(await past.get(capped()(1))).toBe(300);
-    await expect(db.migrate(capped(0), { acceptFunctions })).rejects.toMatchObject(outdated({ migration: 2 }));
+    expect([await past.get(capped(5_000, 'a')(1)), warnings]).toEqual([300, []]);
+    await expect(db.migrate(capped(0, 'a'))).rejects.toMatchObject(outdated({ migration: 2 }));
   }));
 
 it('a process may define the space again for each call', () =>
