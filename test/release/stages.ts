@@ -11,13 +11,30 @@ const upgradeTest = 'test/compat/busy-upgrade.long.test.ts';
 /** Files that a stage of their own replaces. */
 const replaced = [upgradeTest, 'test/sim/seeds.long.test.ts', 'test/sim/ordinary/ordinary.integration.test.ts'];
 
+/** The part `seeds` takes hours, which an interruption would cost. So these subjects have their own stages. */
+const subjects = Object.entries({
+  backups: /backup|stream|large-family|restored/,
+  schemas: /schemas/,
+  lookups: /lookups/,
+  workflows: /workflows|queues|gateway/,
+  joins: /-bank/,
+});
+
+function stageOfFile(part: string, file: string): string {
+  const subject = part === 'seeds' ? subjects.find(([, pattern]) => pattern.test(file))?.[0] : undefined;
+  return `long-${subject ?? part}`;
+}
+
 const script = (name: string, ...args: string[]): Stage['command'] => ['npm', 'run', name, '--', ...args];
 
 /** `longParts` has the files of each part of the long tests. */
 export function stagesOf(longParts: ReadonlyMap<string, { files: readonly string[] }>, firstSeed: number): Stage[] {
-  const long = [...longParts].map(([part, { files }]): Stage => {
+  const long = [...longParts].flatMap(([part, { files }]) => {
     const rest = files.filter((file) => !replaced.includes(file));
-    return { name: `long-${part}`, command: script('test:long', part, ...(rest.length < files.length ? rest : [])) };
+    return [...new Set(rest.map((file) => stageOfFile(part, file)))].map((name): Stage => {
+      const own = rest.filter((file) => stageOfFile(part, file) === name);
+      return { name, command: script('test:long', part, ...(own.length < files.length ? own : [])) };
+    });
   });
   // An interruption costs at most one batch.
   const batches = Array.from({ length: seeds.batches }, (_, i): Stage => {
