@@ -60,8 +60,10 @@ export class DeletedFunctions {
     const { name } = space;
     if (!this.#records.has(name)) this.#records.set(name, await recordForTools(routerOf(this.#db), name));
     const record = this.#records.get(name);
-    const other = record && openFunctions(space, record).find((each) => each.version > rowVersion && isOther(each));
-    if (other !== undefined) throw otherFunctionError(space, other);
+    const others = (record ? openFunctions(space, record) : []).filter(
+      (each) => each.version > rowVersion && isOther(each),
+    );
+    if (others.length > 0) throw otherFunctionError(space, others);
     const missing = record && missingFunction(space, record, rowVersion);
     if (missing === undefined) return;
     throw new InputError(

@@ -109,7 +109,7 @@ export async function refuseEarlyConversions(router: Router, space: SpaceDefinit
   throw outdated(
     space,
     `its function for version ${migration} has converted rows for this process, and may differ from the one that has migrated them`,
-    `Restart the process. If both functions give the same values, you can instead ${howToConfirm(name)}`,
+    `Restart the process. If both functions give the same values, you can instead ${howToConfirm([early])}`,
     { migration, function: name },
   );
 }
@@ -140,8 +140,8 @@ async function refuseAny(
   const known = openIn(knownRecord(router, space.name));
   if (known.length === 0 || (!known.some(isOther) && router.nowMs() < (nextRequests.get(name) ?? 0))) return;
   const open = openIn((await readCopy(router, space.name, calls)).record);
-  const refused = open.find(isOther);
-  if (refused !== undefined) throw otherFunctionError(space, refused);
+  const refused = open.filter(isOther);
+  if (refused.length > 0) throw otherFunctionError(space, refused);
   if (open.length > 0) nextRequests.set(name, router.nowMs() + askEveryMs);
 }
 

@@ -107,24 +107,35 @@ export const isAlike = ({ likeness }: Finding): boolean => likeness === 'alike' 
 export const mayWrite = (finding: Finding): boolean => isAlike(finding) && finding.isUsedUp;
 const isRefused = (finding: Finding): boolean => isOther(finding) && !mayWrite(finding);
 
-export const howToConfirm = (name: string): string =>
-  `call db.migrate(space, { acceptFunctions: ['${name}'] }), or run dtp migrate --accept-function ${name}.`;
+export function howToConfirm(refused: readonly Finding[]): string {
+  const names = refused.map(({ confirmation }) => confirmation);
+  const call = `call db.migrate(space, { acceptFunctions: ['${names.join("', '")}'] })`;
+  // The command would confirm only for its own process, which has no row left to convert.
+  if (refused.some((each) => isOfOneProcess(each) && mayWrite(each))) return `${call}.`;
+  return `${call}, or run dtp migrate ${names.map((name) => `--accept-function ${name}`).join(' ')}.`;
+}
 
-const revisionAdvice = ({ version }: Conversion): string =>
-  `To let all processes of one source convert rows, set migrations.${version}.revision to the hash of its commit.`;
+const revisionAdvice = (conversions: readonly Conversion[]): string =>
+  'To let all processes and commands of one source convert rows, ' +
+  `set ${conversions.map(({ version }) => `migrations.${version}.revision`).join(' and ')} to the hash of its commit.`;
 
-export function otherFunctionError(space: SpaceDefinition, finding: Finding): DtpError {
+/** `refused` must not be empty. */
+export function otherFunctionError(space: SpaceDefinition, refused: readonly Finding[]): DtpError {
+  const finding = refused[0] as Finding;
   const { version, likeness, confirmation: name } = finding;
   if (likeness === 'hidden') {
-    const { hidden } = identityOf(finding.convert);
-    const [user, limit] = isOfOneProcess(finding)
-      ? ['process', ` That holds only for the process that confirms it. ${revisionAdvice(finding)}`]
+    // A name can hold only once, so a process must be able to confirm all of them together.
+    const all = refused.filter((each) => each.likeness === 'hidden');
+    const hidden = [...new Set(all.flatMap(({ convert }) => identityOf(convert).hidden))];
+    const versions = all.map((each) => each.version).join(' and ');
+    const subject = all.length > 1 ? `functions for versions ${versions} have` : `function for version ${versions} has`;
+    const [user, limit] = all.some(isOfOneProcess)
+      ? ['process', ` That holds only for the process that confirms it. ${revisionAdvice(all.filter(isOfOneProcess))}`]
       : ['program', ''];
     return outdated(
       space,
-      `its function for version ${version} has parts that cannot be compared with those of the ${user} that used it first: ` +
-        hidden.join(', '),
-      `If they were edited since, undo that. To confirm that they are unchanged, ${howToConfirm(name)}${limit}`,
+      `its ${subject} parts that cannot be compared with those of the ${user} that used it first: ` + hidden.join(', '),
+      `If they were edited since, undo that. To confirm that they are unchanged, ${howToConfirm(all)}${limit}`,
       { migration: version, function: name, hidden },
     );
   }
@@ -136,7 +147,7 @@ export function otherFunctionError(space: SpaceDefinition, finding: Finding): Dt
         : 'follows other functions';
   const advice =
     'Put the earlier function back, and make the change in a higher version. If the stored rows are right for this function too, ' +
-    howToConfirm(name);
+    howToConfirm([finding]);
   const problem = `its function for version ${version} ${how} than the one that this database has used under that number`;
   return outdated(space, problem, advice, { migration: version, function: name });
 }
@@ -147,8 +158,10 @@ export function requireSameFunctions(
   record: SpaceRecord,
   accepted: readonly string[] = [],
 ): void {
-  const refused = openFunctions(space, record).find((each) => isRefused(each) && !accepted.includes(each.confirmation));
-  if (refused !== undefined) throw otherFunctionError(space, refused);
+  const refused = openFunctions(space, record).filter(
+    (each) => isRefused(each) && !accepted.includes(each.confirmation),
+  );
+  if (refused.length > 0) throw otherFunctionError(space, refused);
 }
 
 /** A developer with one process would otherwise first see the refusal in production. */
@@ -159,7 +172,7 @@ export function warningsOfHiddenParts(space: SpaceDefinition, record: SpaceRecor
       (each) =>
         `The function for version ${each.version} of space ${inspect(space.name)} has parts that cannot be compared between ` +
         `processes: ${identityOf(each.convert).hidden.join(', ')}. So until the migration has finished, only one process can ` +
-        `convert or write rows. ${revisionAdvice(each)}`,
+        `convert or write rows. ${revisionAdvice([each])}`,
     );
 }
 

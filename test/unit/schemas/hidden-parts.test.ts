@@ -71,6 +71,23 @@ it.each([
   }),
 );
 
+it.each([false, true])('one error names all functions that a process must confirm (migrated: %s)', (isMigrated) =>
+  run(async ({ db }) => {
+    const define = (Price = z.number()) =>
+      space('price', { version: 3, migrations: { 2: (n) => Price.parse(n) * 100, 3: (n) => Price.parse(n) + 1 } });
+    const { version: at } = await db.set(first(1), 3);
+    const read = async (price) => (await db.snapshot({ at })).get(price(1));
+    warningsOf(db);
+    await (isMigrated ? db.migrate(define()) : db.set(define()(2), 5));
+    const { message } = await (isMigrated ? read(define()) : db.migrate(define())).catch((error) => error);
+    const next = define();
+    await db.migrate(next, { acceptFunctions: message.match(/(?<=')\d-[\w.]+/g) });
+    expect(await read(next)).toBe(301);
+    // With no row left to migrate, the command would confirm only for itself.
+    expect(message.includes('dtp migrate')).toBe(!isMigrated);
+  }),
+);
+
 it('all processes of a revision convert rows, unless a made-up row shows an edit', () =>
   run(async ({ db, cluster }) => {
     const [{ version: at }, warnings] = [await db.set(first(1), 3), warningsOf(db)];
