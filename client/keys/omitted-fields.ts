@@ -1,6 +1,12 @@
 /** Finds the stored fields that a write would erase without knowing them, in a row that is not newer than the writer. */
 import { isDeepStrictEqual } from 'node:util';
-import { namesField, noFields, undeclaredFields, type UndeclaredField } from '../formats/declared-fields.ts';
+import {
+  elementsOf,
+  namesField,
+  noFields,
+  undeclaredFields,
+  type UndeclaredField,
+} from '../formats/declared-fields.ts';
 import { DtpError } from '../wire/errors.ts';
 import { withoutExpiry } from '../wire/values/expiry.ts';
 import { schemaVersionOf } from '../wire/values/schema-version.ts';
@@ -82,10 +88,15 @@ function omissionOfRepair({ validator, versioning }: SpaceDefinition, before: Ui
   const [{ declared, migrate }, stored] = [validator as Validator, decodeValue(withoutExpiry(before))];
   const pending = versioning?.conversions.filter(({ version }) => version > schemaVersionOf(before).version) ?? [];
   const functions = migrate === undefined ? pending.map(({ convert }) => convert) : [migrate];
+  const isRead = (name: unknown, value: unknown): boolean =>
+    functions.some((each) => fieldsReadBy(each).has(name)) && isReadInside(value);
+  // A function can move an object without knowing its fields.
+  const isReadInside = (value: unknown): boolean =>
+    isPlainObject(value)
+      ? Object.entries(value).every(([name, each]) => each === undefined || isRead(name, each))
+      : [...(elementsOf(value)?.values() ?? [])].every(isReadInside);
   const fields = undeclaredFields(declared.shape, stored, decodeValue(withoutExpiry(after)))
-    .filter(
-      ({ path }) => !namesField(declared.shape, path) && !functions.some((each) => fieldsReadBy(each).has(path.at(-1))),
-    )
+    .filter(({ path }) => !namesField(declared.shape, path) && !isRead(path.at(-1), valueAt(stored, path)))
     .map(({ path }) => ({ path, kind: 'unknown' }) as const);
   return { stored, visible: stored, fields, passed: [] };
 }

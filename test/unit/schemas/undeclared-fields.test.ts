@@ -322,3 +322,14 @@ it.each([
     expect([await db.get(['ticket', 1]), await db.get(['ticket', 2])]).toEqual([repaired, repaired]);
   }),
 );
+
+it('a repair erases no unknown field inside one that a function moves', () =>
+  run(async ({ db }) => {
+    const moving = ({ people }) => ({ owners: people.map((each) => ({ ...each, nick: each.nick.trim() })) });
+    const Ticket = z.object({ owners: z.array(z.object({ nick: z.string() })) });
+    const [current, repaired] = [ticket(Ticket, 2, { migrations: { 2: moving } }), { owners: [{ nick: 'ann' }] }];
+    await db.set(['ticket', 1], { people: [{ nick: 7 }] });
+    await db.set(['ticket', 2], { people: [{ nick: 7, private: true }] });
+    await db.set(current(1), repaired);
+    await expect(db.set(current(2), repaired)).rejects.toMatchObject(outdated({ path: ['people'] }));
+  }));
