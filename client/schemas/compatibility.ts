@@ -29,7 +29,7 @@ interface History {
 export interface Adopted {
   readonly version: number;
   /** `keptSince` is the lowest version whose values the index has, according to `keepsIndexes`. */
-  readonly indexes: readonly (RecordedIndex & { readonly keptSince: number })[];
+  readonly indexes: readonly (RecordedIndex & { readonly keptSince: number; readonly variesByProcess: boolean })[];
 }
 
 /** An index that was built without a version has no fingerprint. */

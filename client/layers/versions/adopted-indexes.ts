@@ -22,17 +22,22 @@ function adoptedOf(space: SpaceDefinition): Adopted {
   };
   return {
     version,
-    indexes: recordedIndexesOf(space).map((index) => ({ ...index, keptSince: keptSince(index.name) })),
+    indexes: recordedIndexesOf(space).map((index) => ({
+      ...index,
+      keptSince: keptSince(index.name),
+      variesByProcess: space.indexes.some((each) => each.name === index.name && each.variesByProcess),
+    })),
   };
 }
 
 function requireAgreement(space: SpaceDefinition, own: Adopted, other: Adopted): void {
-  const mayDiffer = ({ name, build, variesByProcess }: Index): boolean => {
+  const mayDiffer = ({ name, build }: Index): boolean => {
     const [ours, theirs] = [own, other].map(({ indexes }) => indexes.find((each) => each.name === name));
     if (ours === undefined || theirs === undefined) return false;
     const newer = own.version > other.version ? ours : theirs;
     if (own.version !== other.version && newer.keptSince <= Math.min(own.version, other.version)) return false;
-    // Such a program must be able to restart. build-notices.ts warns of it.
+    // Such a program must be able to restart. build-notices.ts warns of it. A cache shows only until it has the made-up rows.
+    const variesByProcess = ours.variesByProcess || theirs.variesByProcess;
     const isSameSource = variesByProcess ? ours.source.stable === theirs.source.stable : hasBuild(theirs.builds, build);
     return !isSameSource || ours.fingerprint !== theirs.fingerprint;
   };
@@ -54,8 +59,7 @@ function withIndexes(space: SpaceDefinition, record: SpaceRecord): SpaceRecord |
   const [own, history] = [adoptedOf(space), historyOf(record)];
   const { adopted = [] } = history;
   for (const other of adopted) requireAgreement(space, own, other);
-  if (record.version > 0 || own.indexes.length === 0 || adopted.some(({ version }) => version === own.version))
-    return undefined;
+  if (record.version > 0 || adopted.some(({ version }) => version === own.version)) return undefined;
   return { ...record, details: { ...history, adopted: [...adopted, own].slice(-versionsMax) } };
 }
 

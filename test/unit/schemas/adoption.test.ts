@@ -197,3 +197,22 @@ it('needs keepsIndexes for another function in a higher version, and allows a ro
     await db.set(reworded({ 2: { keepsIndexes: ['email'] } })(2), { email: 'c' });
     await expect(db.set(mailing(exact)(3), { email: 'c' })).rejects.toMatchObject({ code: 'unique-violation' });
   }));
+
+it('lets a first writer without indexes restart', () =>
+  run(async ({ db }) => {
+    const [bare, row] = [() => space('user', { version: 1 }), { city: 'Oslo' }];
+    await db.set(['user', 0], row);
+    await db.set(bare()(1), row);
+    await expect(db.set(user(2), row)).rejects.toMatchObject({ code: 'space-outdated' });
+    await db.set(bare()(3), row);
+  }));
+
+it('lets a program define the space again when its cache is full', () =>
+  run(async ({ db }) => {
+    const cache = new Map();
+    const lower = (text) => cache.get(text) ?? cache.set(text, text.toLowerCase()).get(text);
+    warningsOf(db);
+    await db.set(['user', 0], {});
+    for (const email of 'ABC') await db.set(mailing((u) => lower(String(u.email)))(email), { email });
+    expect(await db.count(['user'])).toBe(4);
+  }));
