@@ -3,7 +3,9 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import os from 'node:os';
 import path from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { readParts } from '../../.ci/parts.mjs';
 import { ReleaseCheck } from './check.ts';
+import { stagesOf } from './stages.ts';
 
 const stageOf = (source) => ({ name: 'one', command: [process.execPath, '-e', source], voidCode: 75 });
 const { signal } = new AbortController();
@@ -72,4 +74,17 @@ it('a seed that is left in the environment does not narrow a stage', async () =>
   const [check, stage] = [checkout().open(), stageOf('assert(!process.env.DTP_SEED)')];
   await check.run(stage, signal);
   expect(check.stateOf(stage)).toBe('passed');
+});
+
+it('runs each long test in one stage, except those that the seeds and the comparison replace', () => {
+  const parts = readParts();
+  const stages = stagesOf(parts, 1);
+  const files = stages.flatMap(({ command: [, , script, , part, ...named] }) =>
+    script === 'test:long' && named.length === 0 ? parts.get(part).files : named,
+  );
+  const others = [...parts.values()]
+    .flatMap((part) => part.files)
+    .filter((file) => files.filter((each) => each === file).length !== 1);
+  expect(others).toEqual(['test/sim/seeds.long.test.ts', 'test/sim/ordinary/ordinary.integration.test.ts']);
+  expect(new Set(stages.map(({ name }) => name)).size).toBe(stages.length);
 });
