@@ -26,7 +26,8 @@ export function knownAdmission(router: Router, space: SpaceDefinition): Admissio
   const { admission, admitting } = writerOf(router, space).admissionOf(space);
   const record = knownRecord(router, space.name);
   if (admitting !== undefined || record === undefined || admission?.claim !== record.version) return undefined;
-  // A restore can take the functions out of the record, and leave its version.
+  // A restore can take the indexes or the functions out of the record, and leave its version.
+  if (record.version === 0 && admission.disconnections !== router.disconnections) return undefined;
   return openFunctions(space, record).every(mayWrite) ? admission : undefined;
 }
 
@@ -63,7 +64,7 @@ export async function admitAgain(
 
 async function decide(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?: number): Promise<Admission> {
   const router = routerOf(db);
-  const known = knownRecord(router, space.name);
+  const [known, { disconnections }] = [knownRecord(router, space.name), router];
   // Any other known record could be out of date in a way that no node notices, such as one that refuses this definition.
   const isUsable =
     known?.version === schemaVersionFor(space).version && known.migration === null && known.version !== refusedClaim;
@@ -92,6 +93,7 @@ async function decide(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?
     fields: fields === (record.fields ?? noFields) ? hashOfFields(fields) : fields,
     indexes: record.version === 0 ? space.indexes : indexesInForce(space, record),
     checksEntries: record.version > 0 && record.version < version && record.migration === null,
+    disconnections,
   };
 }
 

@@ -9,6 +9,7 @@ import { firstDifferent, historyOf, outdated, recordedIndexesOf, type Adopted } 
 import { changeRecord } from '../../schemas/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { mayRecordBuild } from './build-notices.ts';
+import { writerOf } from './writer.ts';
 
 /** Bounds the record of a space that is never migrated. */
 const versionsMax = 4;
@@ -65,11 +66,18 @@ function withIndexes(space: SpaceDefinition, record: SpaceRecord): SpaceRecord |
 
 /** Call it before the first write of a definition. @throws (rejects with) DtpError `space-outdated`. */
 export async function recordIndexes(router: Router, space: SpaceDefinition, record: SpaceRecord): Promise<void> {
-  if (withIndexes(space, record) === undefined || !(await mayRecordBuild(router, space))) return;
+  if (withIndexes(space, record) === undefined) return;
   try {
-    await changeRecord(router, space.name, (now) => withIndexes(space, now));
+    if (await mayRecordBuild(router, space))
+      return void (await changeRecord(router, space.name, (now) => withIndexes(space, now)));
   } catch (error) {
     // A user who may write only some rows must not bind the other writers.
     if (!(error instanceof DtpError) || error.code !== 'not-allowed') throw error;
   }
+  if (recordedIndexesOf(space).length === 0 || router.settings.readOnly === true) return;
+  writerOf(router, space).warnOnce(
+    'first write',
+    `Space ${inspect(space.name)} has no version in force, so nothing checks that its other writers have the same indexes. ` +
+      'Run db.migrate(space) or dtp migrate.',
+  );
 }

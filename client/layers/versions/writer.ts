@@ -15,6 +15,8 @@ export interface Admission {
   readonly indexes: readonly Index[];
   /** The definition is newer than the version in force, whose indexes are complete. */
   readonly checksEntries: boolean;
+  /** The handle's count before it read the record. */
+  readonly disconnections: number;
 }
 
 export interface AdmissionState {

@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { featurePrefix, space } from '../../../client/index.ts';
 import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
-import { routerOf } from '../../../client/router-of.ts';
-import { readRecord } from '../../../client/schemas/records.ts';
+import { routerOf, routersOfCommands } from '../../../client/router-of.ts';
+import { changeRecord, readRecord } from '../../../client/schemas/records.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { inCluster } from '../backup/scene.ts';
 import { run, warningsOf } from './programs.ts';
@@ -215,4 +215,27 @@ it('lets a program define the space again when its cache is full', () =>
     await db.set(['user', 0], {});
     for (const email of 'ABC') await db.set(mailing((u) => lower(String(u.email)))(email), { email });
     expect(await db.count(['user'])).toBe(4);
+  }));
+
+it('records its indexes again if they are gone after a disconnection, as with a restore', () =>
+  run(async ({ db, cluster, sleep }) => {
+    await db.set(before(0), { city: 'Oslo' });
+    await db.set(user(1), { city: 'Oslo' });
+    await changeRecord(routerOf(db), 'user', (now) => ({ ...now, details: null }));
+    for (const node of cluster.nodes) cluster.crash(node);
+    for (const node of cluster.nodes) cluster.restart(node);
+    await sleep(3_000);
+    await readRecord(routerOf(db), 'user');
+    await db.set(user(2), { city: 'Oslo' });
+    const edited = space('user', { version: 1, by: { city: (u) => u.town } });
+    await expect(db.set(edited(3), {})).rejects.toMatchObject({ code: 'space-outdated' });
+  }));
+
+it('warns in a command, which does not record its indexes', () =>
+  run(async ({ db }) => {
+    await db.set(before(0), { city: 'Oslo' });
+    const warnings = warningsOf(db);
+    routersOfCommands.add(routerOf(db));
+    await db.set(user(1), { city: 'Oslo' });
+    expect(warnings).toEqual([expect.stringContaining('no version in force')]);
   }));
