@@ -110,7 +110,7 @@ function kindOf(shape: Shape, name: string): UndeclaredField['kind'] | undefined
   return shape.some(({ isLoose }) => isLoose) ? 'loose' : 'stripped';
 }
 
-export function elementsOf(value: unknown): ReadonlyMap<unknown, unknown> | undefined {
+function elementsOf(value: unknown): ReadonlyMap<unknown, unknown> | undefined {
   if (types.isMap(value)) return value;
   return Array.isArray(value) || types.isSet(value) ? new Map([...value].entries()) : undefined;
 }

@@ -1,24 +1,16 @@
 /** Finds the stored fields that a write would erase without knowing them, in a row that is not newer than the writer. */
 import { isDeepStrictEqual } from 'node:util';
-import {
-  elementsOf,
-  namesField,
-  noFields,
-  undeclaredFields,
-  type UndeclaredField,
-} from '../formats/declared-fields.ts';
+import { noFields, undeclaredFields, type Shape, type UndeclaredField } from '../formats/declared-fields.ts';
 import { DtpError } from '../wire/errors.ts';
 import { withoutExpiry } from '../wire/values/expiry.ts';
-import { schemaVersionOf } from '../wire/values/schema-version.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
 import { droppedFields, pathText, valueAt, type FieldPath } from './field-paths.ts';
-import { Computation } from './identity/computation.ts';
+import { declaresField } from './field-probes.ts';
 import { isPlainObject } from './indexes.ts';
 import type { Key } from './keys.ts';
 import type { Validator } from './schema.ts';
 import { spaceOf, type SpaceDefinition } from './space.ts';
 import { convertedOf } from './stored.ts';
-import type { MigrationFunction } from './versions.ts';
 
 export interface Omission {
   /** The row after the migration functions. */
@@ -45,9 +37,8 @@ export function omissionOf(key: Key, before: Uint8Array, after: Uint8Array): Omi
     stored = validator.inputFor(key, convertedOf(key, before));
   } catch (error) {
     // Without a version, the write warns.
-    if (spaceOf(key)?.versioning === undefined || !(error instanceof DtpError || validator.migrate !== undefined))
-      throw error;
-    return omissionOfRepair(spaceOf(key) as SpaceDefinition, before, after);
+    if (spaceOf(key)?.versioning === undefined || !(error instanceof DtpError || validator.hasMigrate)) throw error;
+    return omissionOfRepair(shape, before, after);
   }
   if (undeclaredFields(shape, stored, undefined, 1).length === 0) return undefined;
   const omitted = undeclaredFields(shape, stored, decodeValue(withoutExpiry(after)));
@@ -83,29 +74,13 @@ export function omissionOf(key: Key, before: Uint8Array, after: Uint8Array): Omi
   return { stored, visible: output.value, fields: stripped, passed };
 }
 
-/** For a row that no function can convert. The program knows the fields that its schema declares, and those that its functions read. */
-function omissionOfRepair({ validator, versioning }: SpaceDefinition, before: Uint8Array, after: Uint8Array): Omission {
-  const [{ declared, migrate }, stored] = [validator as Validator, decodeValue(withoutExpiry(before))];
-  const pending = versioning?.conversions.filter(({ version }) => version > schemaVersionOf(before).version) ?? [];
-  const functions = migrate === undefined ? pending.map(({ convert }) => convert) : [migrate];
-  const isRead = (name: unknown, value: unknown): boolean =>
-    functions.some((each) => fieldsReadBy(each).has(name)) && isReadInside(value);
-  // A function can move an object without knowing its fields.
-  const isReadInside = (value: unknown): boolean =>
-    isPlainObject(value)
-      ? Object.entries(value).every(([name, each]) => each === undefined || isRead(name, each))
-      : [...(elementsOf(value)?.values() ?? [])].every(isReadInside);
-  const fields = undeclaredFields(declared.shape, stored, decodeValue(withoutExpiry(after)))
-    .filter(({ path }) => !namesField(declared.shape, path) && !isRead(path.at(-1), valueAt(stored, path)))
+/** For a row that no function can convert. Nothing shows which of its undeclared fields the functions would have removed. */
+function omissionOfRepair(shape: Shape, before: Uint8Array, after: Uint8Array): Omission {
+  const stored = decodeValue(withoutExpiry(before));
+  const fields = undeclaredFields(shape, stored, decodeValue(withoutExpiry(after)))
+    .filter(({ path }) => !declaresField(shape, stored, path))
     .map(({ path }) => ({ path, kind: 'unknown' }) as const);
   return { stored, visible: stored, fields, passed: [] };
-}
-
-const readFields = new WeakMap<MigrationFunction, ReadonlySet<unknown>>();
-
-function fieldsReadBy(fn: MigrationFunction): ReadonlySet<unknown> {
-  if (!readFields.has(fn)) readFields.set(fn, new Computation(fn).fields);
-  return readFields.get(fn) as ReadonlySet<unknown>;
 }
 
 export function without(value: unknown, fields: readonly { readonly path: FieldPath }[]): unknown {

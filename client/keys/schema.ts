@@ -97,8 +97,8 @@ export class Validator {
     return declaredFieldsOf(this.#schema);
   }
 
-  get migrate(): Migrate | undefined {
-    return this.#migrate;
+  get hasMigrate(): boolean {
+    return this.#migrate !== undefined;
   }
 
   /** Whether reading the stored value calls the option `migrate`. */

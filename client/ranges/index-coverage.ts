@@ -165,7 +165,7 @@ function mayDiffer({ space }: DefinedIndex, { key, value }: StoredRow): boolean 
 export function isCoverageKnown(router: Router, defined: DefinedIndex, state: unknown, moment: Moment): boolean {
   const { space, index } = defined;
   const needsCheck =
-    space.versioning === undefined ? space.validator?.migrate !== undefined : !isConfirmed(state, defined);
+    space.versioning === undefined ? space.validator?.hasMigrate === true : !isConfirmed(state, defined);
   if (!needsCheck || index.isOfTable) return true;
   const coverage = coverages.get(router)?.get(index)?.get(scopeOf(defined));
   return coverage?.isKnownAt(moment) === true && !(coverage.isPartial && needsAllRows(defined, state));

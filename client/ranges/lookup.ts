@@ -93,7 +93,7 @@ export function rowOfEntry(
   }
   const isOfOtherDefinition =
     target.version <= (target.entryVersion ?? -1) && !entries.has(otherFormOf(entry, target.key) ?? entry);
-  const canDiffer = (space.versioning !== undefined || space.validator?.migrate !== undefined) && !index.isOfTable;
+  const canDiffer = (space.versioning !== undefined || space.validator?.hasMigrate === true) && !index.isOfTable;
   if (isOfOtherDefinition && entries.size > 0 && canDiffer) throw mismatchError({ space, index }, target.key);
   return undefined;
 }

@@ -306,11 +306,11 @@ const renaming = ({ assignee, ...rest }) => ({ ...rest, owner: assignee.trim() }
 it.each([
   ['a function', 2, { migrations: { 2: renaming } }],
   ['the option migrate', 1, { migrate: renaming }],
-])('the repair of a row for which %s throws erases no field that the program does not name', (_, version, more) =>
+])('the repair of a row for which %s throws erases no field that the schema lacks', (_, version, more) =>
   run(async ({ db }) => {
     const [current, repaired] = [ticket(z.object({ owner: z.string() }), version, more), { owner: 'ann' }];
-    await db.set(['ticket', 1], { assignee: 7 });
-    await db.set(['ticket', 2], { assignee: 7, private: true });
+    await db.set(['ticket', 1], { owner: 7 });
+    await db.set(['ticket', 2], { owner: 7, private: true });
     await db.set(current(1), repaired);
     for (const write of [
       () => db.set(current(2), repaired),
@@ -322,14 +322,3 @@ it.each([
     expect([await db.get(['ticket', 1]), await db.get(['ticket', 2])]).toEqual([repaired, repaired]);
   }),
 );
-
-it('a repair erases no unknown field inside one that a function moves', () =>
-  run(async ({ db }) => {
-    const moving = ({ people }) => ({ owners: people.map((each) => ({ ...each, nick: each.nick.trim() })) });
-    const Ticket = z.object({ owners: z.array(z.object({ nick: z.string() })) });
-    const [current, repaired] = [ticket(Ticket, 2, { migrations: { 2: moving } }), { owners: [{ nick: 'ann' }] }];
-    await db.set(['ticket', 1], { people: [{ nick: 7 }] });
-    await db.set(['ticket', 2], { people: [{ nick: 7, private: true }] });
-    await db.set(current(1), repaired);
-    await expect(db.set(current(2), repaired)).rejects.toMatchObject(outdated({ path: ['people'] }));
-  }));
