@@ -21,6 +21,7 @@ import {
   isAlike,
   isOther,
   mayWrite,
+  nameOf,
   openFunctions,
   otherFunctionError,
   type Finding,
@@ -105,7 +106,7 @@ export async function refuseEarlyConversions(router: Router, space: SpaceDefinit
     );
   const early = earlyIn(lastStored(router, space.name)?.record) && earlyIn((await readCopy(router, space.name)).record);
   if (early === undefined) return;
-  const { version: migration, confirmation: name } = early;
+  const [migration, name] = [early.version, nameOf(early)];
   throw outdated(
     space,
     `its function for version ${migration} has converted rows for this process, and may differ from the one that has migrated them`,

@@ -19,8 +19,6 @@ export interface Finding extends Conversion {
   readonly likeness: Likeness | 'hidden' | 'unrecorded' | 'other history';
   /** No stored row needs the function. */
   readonly isUsedUp: boolean;
-  /** The name for `acceptFunctions`. */
-  readonly confirmation: string;
 }
 
 const codeNameOf = ({ version, previous, convert }: Conversion): string =>
@@ -39,16 +37,6 @@ export function nameOf(conversion: Conversion): string {
 
 const isOfOneProcess = (conversion: Conversion): boolean =>
   conversion.revision === undefined && tokenOf(conversion) !== undefined;
-
-/**
- * The token of a process means nothing to the next one, which confirms the function. So the confirmation names the recorded functions
- * instead. It then holds only once, and covers no later edit if it stays in the program.
- */
-function confirmationOf(conversion: Conversion, { functions = [] }: SpaceRecord): string {
-  if (!isOfOneProcess(conversion)) return nameOf(conversion);
-  const recorded = functions.filter(({ version }) => version === conversion.version).map(({ name }) => name);
-  return `${codeNameOf(conversion)}.${hashOf(recorded).slice(0, 8)}`;
-}
 
 const tokenIn = (name: string): string | undefined => name.split('.')[2];
 export const isFunctionName = (name: string): boolean =>
@@ -89,12 +77,7 @@ export function openFunctions({ versioning }: SpaceDefinition, record: SpaceReco
       const [likeness, isUsedUp] = [likenessOf(each, record), each.version <= oldestRowOf(record)];
       // A name cannot tell an edit from other wording, which must not begin to stop a program when its function grows old.
       const isTolerated = likeness === 'unproven' && isUsedUp && each.version < versioning.oldestHashed;
-      return {
-        ...each,
-        likeness: isTolerated ? 'alike' : likeness,
-        isUsedUp,
-        confirmation: confirmationOf(each, record),
-      };
+      return { ...each, likeness: isTolerated ? 'alike' : likeness, isUsedUp };
     })
     .filter(({ likeness }) => likeness !== 'same');
   findings.set(record, (findings.get(record) ?? new WeakMap()).set(versioning, open));
@@ -108,34 +91,30 @@ export const mayWrite = (finding: Finding): boolean => isAlike(finding) && findi
 const isRefused = (finding: Finding): boolean => isOther(finding) && !mayWrite(finding);
 
 export function howToConfirm(refused: readonly Finding[]): string {
-  const names = refused.map(({ confirmation }) => confirmation);
+  // Any name that another process could confirm would also cover a later edit.
+  const unnamed = refused.filter(isOfOneProcess);
+  if (unnamed.length > 0) return `${revisionAdvice(unnamed)}, and confirm the name that this error then gives.`;
+  const names = refused.map(nameOf);
   const call = `call db.migrate(space, { acceptFunctions: ['${names.join("', '")}'] })`;
-  // The command would confirm only for its own process, which has no row left to convert.
-  if (refused.some((each) => isOfOneProcess(each) && mayWrite(each))) return `${call}.`;
   return `${call}, or run dtp migrate ${names.map((name) => `--accept-function ${name}`).join(' ')}.`;
 }
 
 const revisionAdvice = (conversions: readonly Conversion[]): string =>
-  'To let all processes and commands of one source convert rows, ' +
-  `set ${conversions.map(({ version }) => `migrations.${version}.revision`).join(' and ')} to the hash of its commit.`;
+  `set ${conversions.map(({ version }) => `migrations.${version}.revision`).join(' and ')} to the hash of the program's commit`;
 
 /** `refused` must not be empty. */
 export function otherFunctionError(space: SpaceDefinition, refused: readonly Finding[]): DtpError {
   const finding = refused[0] as Finding;
-  const { version, likeness, confirmation: name } = finding;
+  const [{ version, likeness }, name] = [finding, nameOf(finding)];
   if (likeness === 'hidden') {
-    // A name can hold only once, so a process must be able to confirm all of them together.
     const all = refused.filter((each) => each.likeness === 'hidden');
     const hidden = [...new Set(all.flatMap(({ convert }) => identityOf(convert).hidden))];
     const versions = all.map((each) => each.version).join(' and ');
     const subject = all.length > 1 ? `functions for versions ${versions} have` : `function for version ${versions} has`;
-    const [user, limit] = all.some(isOfOneProcess)
-      ? ['process', ` That holds only for the process that confirms it. ${revisionAdvice(all.filter(isOfOneProcess))}`]
-      : ['program', ''];
     return outdated(
       space,
-      `its ${subject} parts that cannot be compared with those of the ${user} that used it first: ` + hidden.join(', '),
-      `If they were edited since, undo that. To confirm that they are unchanged, ${howToConfirm(all)}${limit}`,
+      `its ${subject} parts that cannot be compared with those of the process that used it first: ` + hidden.join(', '),
+      `If they were edited since, undo that. To confirm that they are unchanged, ${howToConfirm(all)}`,
       { migration: version, function: name, hidden },
     );
   }
@@ -158,9 +137,7 @@ export function requireSameFunctions(
   record: SpaceRecord,
   accepted: readonly string[] = [],
 ): void {
-  const refused = openFunctions(space, record).filter(
-    (each) => isRefused(each) && !accepted.includes(each.confirmation),
-  );
+  const refused = openFunctions(space, record).filter((each) => isRefused(each) && !accepted.includes(nameOf(each)));
   if (refused.length > 0) throw otherFunctionError(space, refused);
 }
 
@@ -172,7 +149,7 @@ export function warningsOfHiddenParts(space: SpaceDefinition, record: SpaceRecor
       (each) =>
         `The function for version ${each.version} of space ${inspect(space.name)} has parts that cannot be compared between ` +
         `processes: ${identityOf(each.convert).hidden.join(', ')}. So until the migration has finished, only one process can ` +
-        `convert or write rows. ${revisionAdvice([each])}`,
+        `convert or write rows. To let all processes of one source do so, ${revisionAdvice([each])}.`,
     );
 }
 
@@ -185,7 +162,7 @@ function withFunctions(
   requireSameFunctions(space, record, accepted);
   const { oldestHashed } = space.versioning as Versioning;
   const own = openFunctions(space, record)
-    .filter((each) => !isOther(each) || accepted.includes(each.confirmation))
+    .filter((each) => !isOther(each) || accepted.includes(nameOf(each)))
     .map((each) => ({
       ...functionNamed(nameOf(each)),
       ...(each.version >= oldestHashed && { hashes: { ...identityOf(each.convert).hashes, previous: each.previous } }),

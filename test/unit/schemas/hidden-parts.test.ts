@@ -56,12 +56,15 @@ it.each([
   ['process', []],
   ['process, if the revision is empty', ['', '', '']],
   ['revision', ['a', 'b', 'c']],
+  ['revision that was added after a crash', [undefined, 'b', 'c']],
 ])('a confirmation that stays in the program covers one %s', (_, [a, b, c]) =>
   run(async ({ db }) => {
     await db.setMany(Array.from({ length: 1_500 }, (_, i) => [first(i), 7_000]));
     warningsOf(db);
     await db.set(capped(5_000, a)(0), 500_000);
-    const [resumed, confirmation] = [capped(5_000, b), await confirming(db.get(capped(5_000, b)(1)))];
+    const resumed = capped(5_000, b);
+    const confirmation = await confirming(db.get(resumed(1)));
+    await expect(db.migrate(capped(9_000, c), confirmation)).rejects.toMatchObject(refused);
     await expect(db.migrate(resumed, { ...confirmation, ...stopping })).rejects.toThrow('Stopped.');
     for (const options of [{}, confirmation])
       await expect(db.migrate(capped(9_000, c), options)).rejects.toMatchObject(refused);
@@ -71,20 +74,24 @@ it.each([
   }),
 );
 
-it.each([false, true])('one error names all functions that a process must confirm (migrated: %s)', (isMigrated) =>
+it.each([false, true])('each error gives the next step for all functions (migrated: %s)', (isMigrated) =>
   run(async ({ db }) => {
-    const define = (Price = z.number()) =>
-      space('price', { version: 3, migrations: { 2: (n) => Price.parse(n) * 100, 3: (n) => Price.parse(n) + 1 } });
+    const define = (revision, Price = z.number()) =>
+      space('price', {
+        version: 3,
+        migrations: {
+          2: { convert: (n) => Price.parse(n) * 100, revision },
+          3: { convert: (n) => Price.parse(n) + 1, revision },
+        },
+      });
     const { version: at } = await db.set(first(1), 3);
     const read = async (price) => (await db.snapshot({ at })).get(price(1));
+    const messageFor = (price) => (isMigrated ? read(price) : db.migrate(price)).catch(({ message }) => message);
     warningsOf(db);
     await (isMigrated ? db.migrate(define()) : db.set(define()(2), 5));
-    const { message } = await (isMigrated ? read(define()) : db.migrate(define())).catch((error) => error);
-    const next = define();
-    await db.migrate(next, { acceptFunctions: message.match(/(?<=')\d-[\w.]+/g) });
-    expect(await read(next)).toBe(301);
-    // With no row left to migrate, the command would confirm only for itself.
-    expect(message.includes('dtp migrate')).toBe(!isMigrated);
+    expect(await messageFor(define())).toContain('set migrations.2.revision and migrations.3.revision');
+    await db.migrate(define('a'), { acceptFunctions: (await messageFor(define('a'))).match(/(?<=')\d-[\w.]+/g) });
+    expect(await read(define('a'))).toBe(301);
   }),
 );
 
