@@ -269,7 +269,8 @@ async function restoreRows(
   } catch (error) {
     if (!(error instanceof DtpError) || !['space-outdated', 'value-invalid'].includes(error.code))
       partlyDone(error, howToResume);
-    const remedy = error.code === 'space-outdated' ? 'Add the current --definitions' : 'Leave that key out';
+    const ifOutdated = defined === undefined ? 'Add the current --definitions' : 'Follow that advice';
+    const remedy = error.code === 'space-outdated' ? ifOutdated : 'Leave that key out';
     throw new InputError(
       `${error.message} Other keys may have been restored. ${remedy}, and ${howToResume}.`,
       'unknown',

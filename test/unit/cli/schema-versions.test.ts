@@ -160,3 +160,18 @@ it('the commands update the indexes of a table of the gateway', async () => {
     expect(await db.reindex(table, { dryRun: true })).toEqual({ rows, added: 0, removed: 0 });
   }
 });
+
+it('restore-keys says how to replace a row that no function can convert', async () => {
+  const { db, app, defined } = await project(`
+    const migrations = { 2: ({ assignee }) => ({ owner: assignee.trim() }) };
+    export const ticket = space('ticket', z.object({ owner: z.string() }), { version: 2, migrations });`);
+  const { version } = await db.set(['ticket', 1], { assignee: 'ann' });
+  await db.set(['ticket', 1], { assignee: 7 });
+  const restore = ['restore-keys', '--space', 'ticket', '--overwrite', '--at', String(version)];
+  const refusal = await defined(...restore);
+  expect(refusal).toMatchObject(says(4, 'delete it'));
+  expect(refusal.stderr).not.toContain('--definitions');
+  await defined('delete', '["ticket",1]');
+  await defined(...restore);
+  expect(await db.get(app.ticket(1))).toEqual({ owner: 'ann' });
+});
