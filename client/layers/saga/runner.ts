@@ -11,6 +11,7 @@ import { applyEdits } from '../queue/producer/edits.ts';
 import { errorText } from '../queue/error-text.ts';
 import { isExhausted, type Failure, type FailurePolicy } from '../queue/worker/failures.ts';
 import type { Job, JobRun, Unsuccessful } from '../queue/worker/job.ts';
+import { asCancellation } from '../queue/worker/lease.ts';
 import { setOrigin } from '../queue/rows/origin.ts';
 import { isA } from '../queue/worker/outage.ts';
 import { RetryLater } from '../queue/queue.ts';
@@ -60,7 +61,7 @@ async function checkedForAbort(run: JobRun<string>, key: Key, outcome: Unsuccess
   if (!isA(outcome.error, RetryLater)) return outcome;
   const state = await run.consumer.db.get<SagaState | undefined>(key);
   if (state?.aborted === undefined || state.cause !== undefined) return { ...outcome, kind: 'postponed' };
-  return { kind: 'failed', error: new Error(state.aborted, { cause: outcome.error }) };
+  return { kind: 'failed', error: asCancellation(new Error(state.aborted, { cause: outcome.error })) };
 }
 
 /** Whether the job has had an attempt before its current one. */

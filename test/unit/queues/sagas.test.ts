@@ -105,6 +105,21 @@ describe('a saga', () => {
     }),
   );
 
+  it.each([500, 1_500])('reports no error for an abort at %i ms and a RetryLater at 1000 ms', (abortMs) =>
+    scenario(async ({ db, sleep }) => {
+      const errors = [];
+      const booking = trip([], { car: { action: () => sleep(1_000).then(later(60_000)) } });
+      db.runSaga(booking, { onError: (error) => errors.push(error) });
+      const id = await start(db, booking);
+      await sleep(abortMs).then(() => db.transaction((tx) => tx.abortSaga(booking, id)));
+      expect(await db.sagaResult(booking, id)).toMatchObject({
+        error: 'The saga was aborted.',
+        possibleUndos: ['car'],
+      });
+      expect(errors).toEqual([]);
+    }),
+  );
+
   it('shows a compensation that keeps failing, and never drops it', () =>
     scenario(async ({ db, until }) => {
       const log = [];

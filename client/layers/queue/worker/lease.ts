@@ -29,11 +29,13 @@ export function leaseLost(why: string): DtpError {
 
 const cancellations = new WeakSet<object>();
 
-export function jobCancelled(): DtpError {
-  const error = leaseLost('it was cancelled');
+/** The user has asked for this end of the attempt, so the worker does not report it. */
+export function asCancellation<E extends Error>(error: E): E {
   cancellations.add(error);
   return error;
 }
+
+export const jobCancelled = (): DtpError => asCancellation(leaseLost('it was cancelled'));
 
 export const isCancellation = (error: unknown): boolean => cancellations.has(error as object);
 
