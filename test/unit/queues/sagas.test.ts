@@ -1,5 +1,5 @@
-import { describe, expect, it } from 'vitest';
-import { featurePrefix, PermanentError, RetryLater, saga } from '../../../client/index.ts';
+import { describe, expect, it, vi } from 'vitest';
+import { DtpError, featurePrefix, PermanentError, RetryLater, saga } from '../../../client/index.ts';
 import { collect, forever, quiet, scenario } from './helpers.ts';
 
 const fast = { backoffMs: 10, backoffMaxMs: 100, maxAttempts: 3, ...quiet };
@@ -119,6 +119,16 @@ describe('a saga', () => {
       expect(errors).toEqual([]);
     }),
   );
+
+  it('is aborted although the list of its workers loses its snapshot', () =>
+    scenario(async ({ db }) => {
+      const id = await start(db, trip([]));
+      const list = vi
+        .spyOn(db, 'list')
+        .mockReturnValueOnce({ toArray: failing(new DtpError('history-gone', 'Gone.')) });
+      expect(await db.transaction((tx) => tx.abortSaga('trip', id))).toBe(true);
+      expect(list).toHaveBeenCalledTimes(2);
+    }));
 
   it('shows a compensation that keeps failing, and never drops it', () =>
     scenario(async ({ db, until }) => {

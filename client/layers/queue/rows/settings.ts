@@ -1,5 +1,6 @@
 /** The settings that producers add to a queue when they first use a feature. They are never removed. */
 import type { OperationOptions } from '../../../options.ts';
+import { isInstantLost } from '../../../ranges/page-call.ts';
 import { routerOf } from '../../../router-of.ts';
 import type { Transaction } from '../../../transaction/transaction.ts';
 import { DtpError } from '../../../wire/errors.ts';
@@ -59,7 +60,8 @@ export async function beside<R>(tx: Transaction, calls: (options: OperationOptio
   try {
     return await calls({ signal: attempt.signal, ...deadlineOf(tx) });
   } catch (error) {
-    if (error instanceof DtpError && !error.definite) attempt.retry(error);
+    // The calls read the present, so the next attempt needs no history that has gone meanwhile.
+    if (isInstantLost(error) || (error instanceof DtpError && !error.definite)) attempt.retry(error);
     throw error;
   }
 }
