@@ -200,6 +200,9 @@ export class SqlServers {
     const args = [...common, `--port=${port}`, `--bind-address=${host}`, socket, ...options];
     // MySQL creates only root@localhost, which needs name resolution.
     args.push(mysqld === undefined ? '--skip-name-resolve' : '--mysqlx=OFF');
+    // The manual asks for this mode, which servers before 11.2 refuse.
+    if (mysqld === undefined && !/Ver (?:10|11\.[01])\./.test(versionOf(program('mariadbd'))))
+      args.push('--old-mode=UTF8_IS_UTF8MB3,LOCK_ALTER_TABLE_COPY');
     await this.#servers.start([
       { id: 'mariadb', port, program: mysqld ?? program('mariadbd'), args, unprivileged: true },
     ]);

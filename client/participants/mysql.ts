@@ -70,8 +70,8 @@ class MysqlDriver implements SqlDriver<JoinedMysql> {
   readonly engines: EngineCheck;
   /** With its database once it is known, so that a later USE does not matter. */
   table: string;
-  /** A strict participant checks once after each set-up that it can see MariaDB's schema changes. */
-  isPrivilegeCheckDue = false;
+  /** A strict participant checks once after each set-up that recovery can wait for MariaDB's schema changes. */
+  isSchemaCheckDue = false;
   readonly #pool: Pool;
   readonly #reserve: ReservePool;
   readonly #watch: PoolWatch;
@@ -150,7 +150,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     await this.#useMarkerSettings();
     await this.#driver.semisync.readSettings((sql) => this.#rows(sql));
     this.#driver.engines.expire();
-    this.#driver.isPrivilegeCheckDue = this.#driver.settings.strict && version.includes('MariaDB');
+    this.#driver.isSchemaCheckDue = this.#driver.settings.strict && version.includes('MariaDB');
     // A refusal here would stop recovery, so a strict participant checks before each branch.
     if (!this.#driver.settings.strict) await checkFlushes(this.#driver.risks, (sql) => this.#rows(sql)).catch(() => {});
     // A branch must not be prepared by a user who could never recover it.
@@ -177,8 +177,8 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     const idleSeconds = `CAST(LEAST(@@wait_timeout, ${Math.ceil(limitMs / 1_000)}) AS UNSIGNED)`;
     this.#driver.semisync.beforeBranch();
     if (this.#driver.settings.strict) await checkFlushes(this.#driver.risks, (sql) => this.#rows(sql));
-    if (this.#driver.isPrivilegeCheckDue) await this.#schemaChanges.requireVisible();
-    this.#driver.isPrivilegeCheckDue = false;
+    if (this.#driver.isSchemaCheckDue) await this.#schemaChanges.requireSafe();
+    this.#driver.isSchemaCheckDue = false;
     await this.#driver.engines.beforeBranch((sql) => this.#rows(sql), Math.ceil(lockTimeoutMs / 8));
     await this.#restoreSession();
     // The named lock lets another connection find this one, also through a proxy.
@@ -352,7 +352,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   }
 
   get #schemaChanges(): SchemaChanges {
-    return new SchemaChanges(this.#name, (sql) => this.#rows(sql));
+    return new SchemaChanges(this.#driver.settings, this.#driver.risks, (sql) => this.#rows(sql));
   }
 
   get #definition(): string {

@@ -7,6 +7,7 @@ import { mariadbPool, SqlServers } from '../../bench/participants/sql-servers.ts
 import { open } from '../../client/index.ts';
 import { mysql } from '../../client/participants/mysql.ts';
 import { SchemaChanges } from '../../client/participants/mysql/schema-changes.ts';
+import { Risks } from '../../client/participants/risks.ts';
 import { eventually } from '../cluster/harness.ts';
 
 const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-schema-changes-'));
@@ -19,7 +20,8 @@ let db;
 const rows = async (sql) => [(await admin.query({ sql, rowsAsArray: true }))[0]].flat(2);
 const lost = () => Promise.reject(new Error('lost'));
 const warnings = () => warn.mock.calls.map(([message]) => String(message));
-const recover = (user = 'root') => db.participants.recover(mysql(poolOf(user), { name: 'stock' }));
+const recover = (user = 'root', strict = false) =>
+  db.participants.recover(mysql(poolOf(user), { name: 'stock', strict }));
 const recovered = { open: [], failures: [], finished: { length: 1 } };
 
 function poolOf(user) {
@@ -87,6 +89,8 @@ beforeAll(async () => {
   admin = mariadbPool(servers.ports);
   await rows("CREATE USER app@'127.0.0.1'");
   await rows("GRANT ALL ON shop.* TO app@'127.0.0.1'");
+  await rows("CREATE USER markers@'127.0.0.1'");
+  await rows("GRANT ALL ON shop.dtp_branches TO markers@'127.0.0.1'");
 });
 
 beforeEach(async () => {
@@ -151,22 +155,103 @@ it('lets a later change succeed that waits for the branch', async () => {
 it.each(['root', 'app'])('as %s, loses no row silently in a later copy, which is online from 11.2 on', async (user) => {
   const isOnline = Number.parseFloat((await rows('SELECT VERSION()'))[0]) >= 11.2;
   await close(await strand());
-  const change = await start('ALTER TABLE items MODIFY n bigint', /^/);
+  const change = await start("SET STATEMENT old_mode = '' FOR ALTER TABLE items MODIFY n bigint", /^/);
   await eventually('it waits', async () => (await rows('SHOW ENGINE INNODB STATUS')).join().includes('LOCK WAIT'));
   await eventually('it is committed', async () => (await recover(user)).finished.length === 1);
   expect((await change.outcome) === 'done').toBe(!isOnline || user === 'app');
   expect(await rows('SELECT id FROM items WHERE n = 7')).toEqual(isOnline && user === 'app' ? [] : [0]);
-  expect(warnings().join().includes('rebuilding shop.items.')).toBe(user === 'app');
+  expect(warnings().join().includes('GRANT PROCESS')).toBe(user === 'app');
 });
 
-it('warns of a change that starts between the last look and the commit, from 11.2 on', async () => {
-  const changes = new SchemaChanges('stock', async (sql) => (await admin.query({ sql, rowsAsArray: true }))[0]);
-  const commit = (branch, version, sql) => changes.commitDetached(branch, version, () => rows(sql).then(Boolean));
+it.each([
+  ['ALTER TABLE items FORCE', 'root'],
+  ['CREATE INDEX n ON items (n)', 'root'],
+  ['ALTER TABLE items FORCE', 'app'],
+])('does not commit while %s of %s waits at a later partition', async (sql, user) => {
+  await rows('ALTER TABLE items PARTITION BY HASH (id + 1) PARTITIONS 2');
+  await close(await strand());
+  const change = await start(sql, /preparing/, user);
+  await eventually('it is committed', async () => (await recover(user, user === 'app')).finished.length === 1);
+  await change.outcome;
+  await expectIntact();
+});
+
+it('warns if it cannot see what a change of its own user waits for', async () => {
+  await close(await strand());
+  const sql = 'SET STATEMENT innodb_lock_wait_timeout = 50 FOR ALTER TABLE items FORCE';
+  const change = await start(sql, /preparing/, 'app');
+  expect(await recover('app')).toMatchObject(recovered);
+  expect(await change.outcome).toBe('done');
+  expect(warnings()).toEqual([expect.stringContaining('GRANT PROCESS')]);
+});
+
+function commitAs(user, commit, change = (found) => found) {
+  const pool = poolOf(user);
+  const query = async (sql) => change((await pool.query({ sql, rowsAsArray: true }))[0]);
+  return new SchemaChanges({ name: 'stock', strict: false }, new Risks('stock', false), query).commitDetached(
+    'a',
+    '10.11.19-MariaDB',
+    commit,
+  );
+}
+
+it('does not take a change that has stalled for one that waits for the branch', async () => {
+  const change = await overtake(await slowChange('items'), /altering/);
+  const stall = (found) => JSON.parse(JSON.stringify(found).replaceAll('altering table', 'preparing for alter table'));
+  const outcome = await commitAs('root', async () => 'committed', stall).catch(String);
+  await change.cancel();
+  await recover();
+  expect(outcome).toContain('stays prepared');
+});
+
+it('warns if a change may have started between the last look and the commit', async () => {
   warn.mockClear();
-  await commit('a', '10.11.19-MariaDB', 'ALTER TABLE items FORCE');
-  await commit('b', '11.8.9-MariaDB', 'DO 0');
-  await commit('c', '11.8.9-MariaDB', 'ALTER TABLE items FORCE');
-  expect(warnings()).toEqual([expect.stringContaining('branch c was committed')]);
+  await commitAs('root', () => rows('DO 0'));
+  expect(warnings()).toEqual([]);
+  await commitAs('root', () => rows('ALTER TABLE items FORCE'));
+  const commit = vi.fn(lost);
+  await expect(commitAs('root', commit, (found) => (commit.mock.calls.length > 0 ? lost() : found))).rejects.toThrow(
+    'lost',
+  );
+  expect(warnings()).toEqual(Array(2).fill(expect.stringContaining('during the commit of branch a')));
+});
+
+it('has delivered its warning of an invisible statement when it commits', async () => {
+  const statement = await start('DO SLEEP(60)', /sleep/);
+  let isDelivered = false;
+  warn.mockImplementationOnce(() => process.nextTick(() => (isDelivered = true)));
+  expect(await commitAs('app', async () => isDelivered).finally(statement.cancel)).toBe(true);
+});
+
+it.each([
+  ['11.1.2', '', false],
+  ['11.8.9', 'UTF8_IS_UTF8MB3', true],
+  ['11.8.9', 'UTF8_IS_UTF8MB3,LOCK_ALTER_TABLE_COPY', false],
+])('%s with the old_mode %j is a risk: %s', async (version, modes, isRisk) => {
+  const query = async (sql) =>
+    sql.includes('old_mode') ? [[version, modes]] : (await admin.query({ sql, rowsAsArray: true }))[0];
+  const [usual, careful] = [false, true].map(
+    (strict) => new SchemaChanges({ name: 'stock', strict }, new Risks('stock', strict), query),
+  );
+  const expected = Array(Number(isRisk)).fill(expect.stringContaining('LOCK_ALTER_TABLE_COPY'));
+  warn.mockClear();
+  for (const changes of [usual, usual, careful])
+    expect(await changes.commitDetached('a', version, async () => warnings())).toEqual(expected);
+  expect(
+    await careful.requireSafe().then(
+      () => [],
+      ({ message }) => [message],
+    ),
+  ).toEqual(expected);
+});
+
+it('loses no row in a merge of partitions that times out before recovery', async () => {
+  await rows('ALTER TABLE items PARTITION BY HASH (id + 1) PARTITIONS 2');
+  await close(await strand());
+  const merge = 'SET STATEMENT innodb_lock_wait_timeout = 1 FOR ALTER TABLE items COALESCE PARTITION 1';
+  await expect(rows(merge)).rejects.toThrow('Lock wait timeout');
+  expect(await recover()).toMatchObject(recovered);
+  await expectIntact();
 });
 
 it('neither awaits nor cancels the change of another table', async () => {
@@ -179,18 +264,27 @@ it('neither awaits nor cancels the change of another table', async () => {
   await expectIntact();
 });
 
-it.each([/Committing/, /altering/])('warns of an invisible change that is %s', async (state) => {
+it.each([
+  ['app', /Committing/],
+  ['markers', /altering/],
+])('warns %s of an invisible change that is %s', async (user, state) => {
   const change = await overtake(state.test('altering') ? await slowChange('items') : 'ALTER TABLE items FORCE', state);
-  await recover('app');
+  const report = await recover(user);
   await change.cancel();
-  expect(warnings()).toEqual([expect.stringMatching(/branch dtp_stock_.*rebuilding shop\.items\..*GRANT PROCESS/)]);
+  expect(report).toMatchObject(recovered);
+  expect(warnings()).toEqual([expect.stringMatching(/branch dtp_stock_.*GRANT PROCESS/)]);
 });
 
-it('does not warn of an invisible statement that only waits for the branch', async () => {
+it('a strict participant does not commit under an invisible change', async () => {
+  const change = await overtake('ALTER TABLE items FORCE', /Committing/);
+  await eventually('it is committed', async () => (await recover('app', true)).finished.length === 1);
+  await change.outcome;
+  await expectIntact();
+});
+
+it('does not warn of idle users, or of its own statement that waits for the branch', async () => {
   await close(await strand());
-  // Creation times have whole seconds.
-  await rows('SELECT SLEEP(1)');
-  const update = await start('UPDATE items SET k = 1 WHERE id = 0', /Updating/);
+  const update = await start('UPDATE items SET k = 1 WHERE id = 0', /Updating/, 'app');
   expect(await recover('app')).toMatchObject(recovered);
   expect(await update.outcome).toBe('done');
   await expectIntact();

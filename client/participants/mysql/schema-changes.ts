@@ -1,9 +1,10 @@
 /**
  * In MariaDB, a prepared branch loses its metadata locks with its connection, so an online schema change can copy a table without the
- * branch's rows. That change cannot end while the branch is prepared, and fails at its lock timeout. Only an earlier commit loses rows.
+ * branch's rows. Most such changes cannot end while the branch is prepared, and fail at their lock timeout, so the commit waits.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { participantError } from '../../layers/join/participant.ts';
+import type { Risks } from '../risks.ts';
 import type { Rows } from './durability.ts';
 import { inertText } from './reads.ts';
 
@@ -11,6 +12,8 @@ const looks = 20;
 const pauseMs = 50;
 const privilegeNeeded = 1227;
 const grantAdvice = 'Run "GRANT PROCESS ON *.* TO <user>", so that recovery can wait for schema changes.';
+const checkAdvice =
+  "If a table was altered at this time, it may lack the branch's rows, so check them and run CHECK TABLE.";
 
 const verb = String.raw`alter\s+(?:online\s+|ignore\s+)*table|optimize\s+(?:\w+\s+)?tables?`;
 const name = '`[^`]+`|[\\w$]+';
@@ -22,56 +25,89 @@ const onlyTable = new RegExp(
 );
 const blocksWrites = /^[^;]*\block\s*=?\s*(?:shared|exclusive)\b[^;]*;?\s*$/i;
 
-const selectLockedTables = `SET STATEMENT lock_wait_timeout = 0, lc_messages = 'en_US' FOR
-  SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.TABLES
-  WHERE TABLE_SCHEMA <> 'information_schema' AND CREATE_TIME IS NULL AND TABLE_COMMENT LIKE 'Lock wait timeout%'`;
+const preparing = 'preparing for alter table';
+/** InnoDB names a partition in a comment. Such a wait proves nothing, because an earlier partition may have taken the snapshot. */
+const waitsForWholeTable = /TO BE GRANTED:\nTABLE LOCK table [^*\n]+ lock mode S waiting$/m;
 
+/** From 11.2 on, a change that copies its table misses a detached branch whenever it starts. */
+const canCopyOnline = (version: string): boolean => !/^(?:10|11\.[01])\./.test(version);
 const quoted = (identifier: string): string => `\`${identifier.replaceAll('`', '``')}\``;
-const textOf = (value: string): string => `_utf8mb4 x'${Buffer.from(value).toString('hex')}'`;
 
 interface Change {
-  readonly id: string;
   readonly state: string;
   readonly statement: string;
 }
 
-/** The database and name of each table, by its full name. */
-type Tables = Map<string, readonly [string, string]>;
-
 export class SchemaChanges {
   readonly #participant: string;
+  readonly #isStrict: boolean;
+  readonly #risks: Risks;
   readonly #rows: Rows;
 
-  constructor(participant: string, rows: Rows) {
-    this.#participant = participant;
+  constructor(settings: { readonly name: string; readonly strict: boolean }, risks: Risks, rows: Rows) {
+    this.#participant = settings.name;
+    this.#isStrict = settings.strict;
+    this.#risks = risks;
     this.#rows = rows;
   }
 
-  async requireVisible(): Promise<void> {
+  async requireSafe(): Promise<void> {
+    await this.#checkCopies();
     if (await this.#areVisible()) return;
     const problem = "the database user cannot see other users' schema changes, in which MariaDB can lose a branch.";
     throw participantError('not-allowed', this.#participant, problem, grantAdvice);
   }
 
-  /** Rejects instead of committing while a schema change could lose the branch, and warns if an invisible one may have done so. */
+  /** Rejects instead of committing while a schema change could lose the branch, and warns if it cannot rule one out. */
   async commitDetached(branch: string, version: string, commit: () => Promise<boolean>): Promise<boolean> {
-    // From 11.2 on, a change that copies its table misses a detached branch whenever it starts, and closes the table before its end.
-    const copiesOnline = !/^(?:10|11\.[01])\./.test(version);
+    const copiesOnline = canCopyOnline(version);
+    // A refusal here would save no rows.
+    if (!this.#isStrict) await this.#checkCopies();
     const areVisible = await this.#areVisible();
-    const started = await this.#awaitChanges(branch, copiesOnline);
-    const [[now] = []] = await this.#rows('SELECT UNIX_TIMESTAMP()');
-    const used: Tables = areVisible ? new Map() : await this.#tablesInUse();
-    const locked = areVisible || !copiesOnline ? [] : (await this.#rows(selectLockedTables)).flat();
+    let started = await this.#countStarted();
+    const hasHidden = !areVisible && (await this.#mayHaveHiddenStatement());
+    let changes = await this.#harmfulChanges(copiesOnline, areVisible);
+    for (let look = 0; look < looks && changes.length > 0; look++) {
+      await sleep(pauseMs);
+      if (areVisible) started = await this.#countStarted();
+      changes = await this.#harmfulChanges(copiesOnline, areVisible);
+    }
+    // Most changes that are still preparing wait harmlessly for the branch, but only InnoDB's status proves it.
+    const change = changes.find(({ state }) => areVisible || state !== preparing);
+    if (change !== undefined) {
+      const statement = JSON.stringify(change.statement.slice(0, 200));
+      const problem = `branch ${branch} stays prepared, because MariaDB could lose its rows in ${statement}.`;
+      const advice = 'It is committed once that statement has ended. If that fails with a lock timeout, run it again.';
+      throw participantError('not-ready', this.#participant, problem, advice);
+    }
+    if (hasHidden || changes.length > 0) await this.#reportUnchecked(branch);
     // A commit that rejects may have taken effect.
     return commit().finally(async () => {
-      const isOvertaken = copiesOnline && (await this.#countStarted().catch(() => started)) !== started;
-      const rebuilt = await this.#possiblyRebuilt(used, Number(now)).catch(() => [...used.keys()]);
-      const tables = [...new Set([...locked, ...rebuilt])].join(', ');
-      if (tables === '' && !isOvertaken) return;
-      const problem = `branch ${branch} was committed while MariaDB may have been rebuilding ${tables || 'a table'}.`;
-      const advice = `That can lose the branch's rows, so check them and run CHECK TABLE.${areVisible ? '' : ` ${grantAdvice}`}`;
-      process.emitWarning(`Participant "${this.#participant}": ${problem} ${advice}`, 'DtpWarning');
+      if ((await this.#countStarted().catch(() => undefined)) !== started)
+        this.#warn(`a schema change may have started during the commit of branch ${branch}. ${checkAdvice}`);
     });
+  }
+
+  /** COALESCE PARTITION and a change of the engine take effect although their lock times out, perhaps long before recovery looks. */
+  async #checkCopies(): Promise<void> {
+    const [[version = '', modes = ''] = []] = await this.#rows('SELECT VERSION(), @@GLOBAL.old_mode');
+    if (!canCopyOnline(version) || modes.includes('LOCK_ALTER_TABLE_COPY')) return;
+    const problem =
+      "MariaDB copies tables online, so a change of a table's partitions or engine can lose a branch that awaits recovery.";
+    this.#risks.report('not-supported', problem, "Add LOCK_ALTER_TABLE_COPY to the server's old_mode.");
+  }
+
+  async #reportUnchecked(branch: string): Promise<void> {
+    const reason = 'while MariaDB runs a statement that the database user cannot inspect.';
+    if (this.#isStrict)
+      throw participantError('not-ready', this.#participant, `branch ${branch} stays prepared ${reason}`, grantAdvice);
+    this.#warn(`branch ${branch} is being committed ${reason} ${checkAdvice} ${grantAdvice}`);
+    // Node.js delivers a warning in a later tick, and this process may not outlive the commit.
+    await sleep(0);
+  }
+
+  #warn(text: string): void {
+    process.emitWarning(`Participant "${this.#participant}": ${text}`, 'DtpWarning');
   }
 
   async #countStarted(): Promise<number> {
@@ -91,28 +127,20 @@ export class SchemaChanges {
     }
   }
 
-  /** Resolves to the number of changes that had started before the last look. */
-  async #awaitChanges(branch: string, copiesOnline: boolean): Promise<number> {
-    let started = await this.#countStarted();
-    const first = await this.#harmfulChanges(copiesOnline);
-    let changes = first;
-    for (let look = 0; look < looks && changes.length > 0; look++) {
-      await sleep(pauseMs);
-      started = await this.#countStarted();
-      changes = await this.#harmfulChanges(copiesOnline);
+  /** Every user can count the running statements. A change runs without a break, so one look without a hidden statement rules it out. */
+  async #mayHaveHiddenStatement(): Promise<boolean> {
+    const selectOwn = "SELECT QUERY_ID FROM information_schema.PROCESSLIST WHERE COMMAND IN ('Query', 'Execute')";
+    for (let look = 0; look < looks; look++) {
+      const before = new Set((await this.#rows(selectOwn)).flat());
+      const [[, running] = []] = await this.#rows("SHOW GLOBAL STATUS LIKE 'Threads_running'");
+      const throughout = (await this.#rows(selectOwn)).filter(([id]) => before.has(id));
+      // The count includes the statement that reads it.
+      if (Number(running) === throughout.length + 1) return false;
     }
-    // A change that has noticed the branch stays in this state until the commit, and has read nothing yet.
-    const isPreparing = ({ state }: Change): boolean => state === 'preparing for alter table';
-    const waiting = new Set(first.filter(isPreparing).map(({ id }) => id));
-    const change = changes.find((each) => !(isPreparing(each) && waiting.has(each.id)));
-    if (change === undefined) return started;
-    const statement = JSON.stringify(change.statement.slice(0, 200));
-    const problem = `branch ${branch} stays prepared, because MariaDB could lose its rows in ${statement}.`;
-    const advice = 'It is committed once that statement has ended. If that fails with a lock timeout, run it again.';
-    throw participantError('not-ready', this.#participant, problem, advice);
+    return true;
   }
 
-  async #harmfulChanges(copiesOnline: boolean): Promise<Change[]> {
+  async #harmfulChanges(copiesOnline: boolean, areVisible: boolean): Promise<Change[]> {
     const running = await this.#rows(`SELECT QUERY_ID, STATE, DB, INFO FROM information_schema.PROCESSLIST
       WHERE INFO RLIKE '(?i)alter|optimize|index' AND ID <> CONNECTION_ID()`);
     const changes: Change[] = [];
@@ -120,10 +148,10 @@ export class SchemaChanges {
       const keywords = text.replaceAll(inertText, ' ');
       if (!mayRebuild.test(keywords) || blocksWrites.test(keywords)) continue;
       if (state === 'copy to tmp table' && !copiesOnline) continue;
+      if (state === preparing && areVisible && (await this.#waitsForWriters(id))) continue;
       const statement = text.replaceAll(inertText, (inert) => (/^[`'"]/.test(inert) ? inert : ' ')).trim();
       const [, database = quoted(current), table] = onlyTable.exec(statement) ?? [];
-      if (table === undefined || !(await this.#hasNoWriter(`${database}.${table}`)))
-        changes.push({ id, state, statement });
+      if (table === undefined || !(await this.#hasNoWriter(`${database}.${table}`))) changes.push({ state, statement });
     }
     return changes;
   }
@@ -138,25 +166,10 @@ export class SchemaChanges {
     return isLocked;
   }
 
-  async #tablesInUse(): Promise<Tables> {
-    const found = await this.#rows('SHOW OPEN TABLES WHERE In_use > 0');
-    return new Map(found.map(([database = '', table = '']) => [`${database}.${table}`, [database, table]]));
-  }
-
-  /** A rebuild uses its table without a break, and then gives it a new creation time. */
-  async #possiblyRebuilt(used: Tables, sinceSeconds: number): Promise<string[]> {
-    let suspects = [...used.keys()];
-    for (let look = 0; look < looks && suspects.length > 0; look++) {
-      await sleep(pauseMs);
-      const current = await this.#tablesInUse();
-      suspects = suspects.filter((table) => current.has(table));
-    }
-    for (const [fullName, [database, table]] of used) {
-      if (suspects.includes(fullName)) continue;
-      const old = await this.#rows(`SET STATEMENT lock_wait_timeout = 0 FOR SELECT 1 FROM information_schema.TABLES
-        WHERE TABLE_SCHEMA = ${textOf(database)} AND TABLE_NAME = ${textOf(table)} AND UNIX_TIMESTAMP(CREATE_TIME) < ${sinceSeconds}`);
-      if (old.length === 0) suspects.push(fullName);
-    }
-    return suspects;
+  /** Such a change has taken no snapshot yet. INNODB_TRX would not do, because its cache stays old while anybody polls it. */
+  async #waitsForWriters(queryId: string): Promise<boolean> {
+    const [[, , status = ''] = []] = await this.#rows('SHOW ENGINE INNODB STATUS');
+    const [, ...transactions] = status.split('\n---TRANSACTION ');
+    return transactions.some((each) => each.includes(`, query id ${queryId} `) && waitsForWholeTable.test(each));
   }
 }
