@@ -7,6 +7,7 @@ import type { Handle } from '../handle.ts';
 import { clockOf } from '../queue/clock.ts';
 import { applyEdits } from '../queue/producer/edits.ts';
 import { shortened } from '../queue/error-text.ts';
+import { beside } from '../queue/rows/settings.ts';
 import { addSignal, cancelChild, finishedRun, unknownRun } from './requests.ts';
 import { childChannelOf, defaultKeepResultMs, labelOf, RunRows } from './rows.ts';
 import type { LogRow, OpenStep, Run, RunName, SignalRow, StoredResult, Termination } from './rows.ts';
@@ -96,7 +97,7 @@ async function inspect(
     return { run, report: { owedUndos, possibleUndos, children, ...restoredField(run) } };
   }
   // Log rows never change, so the run's row validates them.
-  const log = await rows.readLog(db, run);
+  const log = await beside(tx, () => rows.readLog(db, run));
   // A step that terminates its own run has its row in this transaction.
   const own = log.length < run.length && (await tx.get<LogRow | undefined>(rows.log(run, run.length - 1)));
   const calls = await endedCalls(db, rows, run);

@@ -106,7 +106,7 @@ export class AttemptRounds {
     let round = await this.#storedRoundOf(tx, name, id);
     const { hasDoubts, latest } = countsOf(this.#stored, name);
     if (hasDoubts !== true) return round;
-    this.#doubts ??= (await this.#list()).filter(({ value }) => this.#isInDoubt(value));
+    this.#doubts ??= (await beside(tx, () => this.#list())).filter(({ value }) => this.#isInDoubt(value));
     for (const { value } of this.#doubts) {
       const use = value.uses.find((each) => each[0] === name && each[1] === id && each[2] >= round);
       if (use !== undefined && (await hasCommitted(tx, value, target))) round = use[2] + 1;
@@ -140,7 +140,7 @@ export class AttemptRounds {
 
   /** The fields to store in the transaction that records a `RetryLater`. */
   async end(tx: Transaction): Promise<Rounds> {
-    const listed = (await this.#list()).filter(({ value }) => !this.#isInDoubt(value));
+    const listed = (await beside(tx, () => this.#list())).filter(({ value }) => !this.#isInDoubt(value));
     if (listed.length === 0) return {};
     const fresh = await this.#markDoubts(tx, listed);
     const doubts = fresh.filter(({ value }) => value.inDoubtFrom !== undefined);
