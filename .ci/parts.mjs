@@ -2,8 +2,8 @@
  * The parts of `npm run test:long`: slow tests, and tests that find more with more inputs. Each part can be run by
  * name.
  *
- * Files named `*.long.test.ts` run only here. Files that import test/effort.ts, test/nodes.ts or
- * test/compat/tested-releases.ts also run in CI, and try more inputs, nodes or releases here.
+ * Files named `*.long.test.ts` run only here. Files that import one of `scalingModules`
+ * also run in CI, and try more inputs, nodes or releases here.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -48,13 +48,20 @@ const table = [
   },
 ];
 
-function runsInLongSuite(file) {
-  if (file.endsWith('.long.test.ts')) return true;
-  return (
-    file.endsWith('.test.ts') &&
-    /from '[./\w]+[/](effort|nodes|tested-releases)[.]ts'/.test(readFileSync(path.join(root, file), 'utf8'))
-  );
+/** The modules that make a test do more in the long tests. */
+export const scalingModules = [
+  'test/effort.ts',
+  'test/nodes.ts',
+  'test/compat/tested-releases.ts',
+  'test/unit/schemas/programs.ts',
+];
+
+export function scales(file) {
+  const imports = readFileSync(path.join(root, file), 'utf8').match(/(?<=from ')[.][^']+/g) ?? [];
+  return imports.some((module) => scalingModules.includes(path.posix.join(file, '..', module)));
 }
+
+const runsInLongSuite = (file) => file.endsWith('.long.test.ts') || (file.endsWith('.test.ts') && scales(file));
 
 /** The parts by their names, each with its files. */
 export function readParts() {

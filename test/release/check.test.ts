@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { readParts } from '../../.ci/parts.mjs';
+import { readParts, scales, scalingModules } from '../../.ci/parts.mjs';
 import { ReleaseCheck } from './check.ts';
 import { stagesOf } from './stages.ts';
 
@@ -68,12 +68,21 @@ it('two checks that overlap keep the results of both', async () => {
   expect(stages.map((stage) => open().stateOf(stage))).toEqual(['failed', 'passed']);
 });
 
-it('a seed that is left in the environment does not narrow a stage', async () => {
-  vi.stubEnv('DTP_SEED', '7');
-  onTestFinished(() => vi.unstubAllEnvs());
-  const [check, stage] = [checkout().open(), stageOf('assert(!process.env.DTP_SEED)')];
-  await check.run(stage, signal);
-  expect(check.stateOf(stage)).toBe('passed');
+it.each(['DTP_SEED', 'DTP_CLUSTER_LIVES', 'DTP_CLUSTER_BUILD'])(
+  'a leftover %s does not reach a stage',
+  async (name) => {
+    vi.stubEnv(name, '7');
+    onTestFinished(() => vi.unstubAllEnvs());
+    const [check, stage] = [checkout().open(), stageOf(`assert(!process.env.${name})`)];
+    await check.run(stage, signal);
+    expect(check.stateOf(stage)).toBe('passed');
+  },
+);
+
+it('knows each module that makes its tests do more in the long tests', () => {
+  const files = readdirSync(path.dirname(import.meta.dirname), { recursive: true }).map((file) => `test/${file}`);
+  const modules = files.filter((file) => /(?<!\.test)\.ts$/.test(file) && scales(file));
+  expect(modules.filter((file) => !scalingModules.includes(file))).toEqual([]);
 });
 
 it('runs each long test in one stage, except those that the seeds and the comparison replace', () => {

@@ -22,6 +22,9 @@ interface Saved {
 
 export type State = Result['outcome'] | `stale (${Result['outcome']})` | 'not run';
 
+/** If one is left over, a stage would run fewer seeds or rows, or test another build. */
+const debuggingVariable = /^(?:DTP_(?:SEED|CLUSTER_(?:BUILD|LIVES)|(?:ROT|FAMILY)_\w+)|TENANT_(?:ROWS|NODES))$/;
+
 export class ReleaseCheck {
   readonly #root: string;
   readonly #directory: string;
@@ -92,8 +95,7 @@ export class ReleaseCheck {
   async #execute(stage: Stage, signal: AbortSignal): Promise<number | null> {
     const [program, ...args] = stage.command;
     const log = openSync(this.runningLogOf(stage), 'w');
-    // A seed that is left over from debugging would reduce each series of simulations to one run.
-    const env = { ...process.env, DTP_SEED: undefined };
+    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !debuggingVariable.test(name)));
     // In a process group of its own, so that an interruption reaches the programs behind npm and the shell.
     const child = spawn(program, args, { cwd: this.#root, env, stdio: ['ignore', log, log], detached: true });
     const interrupt = (): void => void process.kill(-(child.pid as number), 'SIGTERM');

@@ -5,6 +5,7 @@ import { Argument, Command } from 'commander';
 import { say, table } from '../../bench/report/table.ts';
 import { presentCheckout as root } from '../../bench/runner/builds.ts';
 import { presentRelease } from '../../client/wire/release.ts';
+import { whyMissing } from '../compat/released.ts';
 import { ReleaseCheck } from './check.ts';
 import { stagesOf } from './stages.ts';
 
@@ -17,10 +18,15 @@ const program = new Command('npm run release-check --')
   .option('--status', 'run nothing, and print the table')
   .parse();
 
+const isStatus = program.opts<{ status?: true }>().status === true;
+// The tests of the first release would be skipped, and their stages would pass.
+const missing = isStatus ? null : whyMissing();
+if (missing !== null) program.error(missing);
+
 const stop = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => stop.abort());
 
-for (const stage of program.opts<{ status?: true }>().status ? [] : stages) {
+for (const stage of isStatus ? [] : stages) {
   const isWanted = program.args.length > 0 ? program.args.includes(stage.name) : check.isDue(stage);
   if (!isWanted || stop.signal.aborted) continue;
   say(`${stage.name}: running, see ${path.relative(root, check.runningLogOf(stage))}`);

@@ -69,7 +69,11 @@ it('fast writes of values without fields cause no reads', () =>
     onTestFinished(() => ask.mockRestore());
     await fill(db, page, 'b');
     await sleep(500);
-    expect(ask.mock.calls.filter(([, { kind }]) => kind === 'question')).toHaveLength(0);
+    const questions = ask.mock.calls.flatMap(([, { kind, compose }]) =>
+      kind === 'question' ? [compose(1, 1, 1)] : [],
+    );
+    // The periodic look for built indexes reads no rows of the space, and can fall into this time.
+    expect(questions.filter((question) => question.at(-1)?.indexCheck !== true)).toEqual([]);
   }));
 
 describe.each([
