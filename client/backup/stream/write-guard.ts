@@ -54,10 +54,12 @@ export class WriteGuard {
     if (!this.#isActive || !(error instanceof TargetBusy || error instanceof NotOwner)) return undefined;
     const { name, path } = this.#target;
     const own = all.filter((each) => each.name === name);
-    const isOwnLock = error instanceof TargetBusy && error.holders.some((id) => id === own[0]?.lease);
-    if (this.#permit !== undefined) this.#permit.isContested = !isOwnLock;
-    if (isOwnLock || refusalIn(own) !== undefined) return undefined;
+    const isOwnLock = error instanceof TargetBusy && error.holders.length === 1 && error.holders[0] === own[0]?.lease;
+    if (this.#permit !== undefined && !isOwnLock) this.#permit.isContested = true;
+    if (refusalIn(own) !== undefined) return undefined;
+    // The own lock does not rule out a successor, because a late renewal can bring its entry back.
     const successor = facts.get(name)?.positions === undefined ? null : await this.#successor(cluster);
+    if (this.#permit !== undefined && isOwnLock && successor === null) this.#permit.isContested = false;
     // The series was never this database's, or an operator has decided that it belongs to another one.
     if (successor === null ? error instanceof NotOwner : successor.start?.isHandover === true) this.stop();
     if (successor === null || !this.#isActive) return undefined;

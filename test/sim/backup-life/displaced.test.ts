@@ -163,3 +163,32 @@ it('only warns after an operator has handed the series over, or without the opti
   await world.runFor(15_000);
   await expect(settle(chosen.db.set('a', 3))).resolves.toBeDefined();
 });
+
+it.each([
+  ['is restoring', 'unavailable'],
+  ['is running', 'backup-refused'],
+  ['has stopped', 'backup-refused'],
+])('acknowledges nothing if its old lease stays in the store, and the new machine %s', async (state, code) => {
+  const { world, store, owner, boot, settle } = await production();
+  const fresh = await boot('fresh');
+  const entry = [...store.disk.files].find(([key]) => /\.owner\/(?!holder)/.test(key));
+  owner.host.process.pause(62_000);
+  store.delayMs = ({ machine, method, key }) => {
+    // The owner renews its entry when it wakes up. A repetition of that request arrives after the deletion.
+    if (machine === 'owner' && method === 'DELETE') world.after(25, () => store.disk.files.set(...entry));
+    if (machine === 'owner' && method === 'LIST') return 50;
+    return key.endsWith('.blocks') ? Infinity : 0;
+  };
+  const opening = fresh.open();
+  opening.catch(() => {});
+  await world.runFor(65_000);
+  if (state !== 'is restoring') {
+    owner.host.process.pause(15_000);
+    store.delayMs = () => 0;
+    await settle(opening.then(() => fresh.db.set('a', 'fresh')));
+    if (state === 'has stopped') await fresh.close();
+    await world.runFor(15_000);
+  }
+  await expect(settle(owner.db.set('a', 2, { timeoutMs: 15_000 }))).rejects.toMatchObject({ code });
+  expect(store.disk.files.has(entry[0])).toBe(true);
+});
