@@ -13,7 +13,6 @@ import { startMs } from './store.ts';
 
 /** What the processes of a machine know through file locks: who holds each one. */
 const locksOf = new WeakMap<Machine, Map<string, Process>>();
-let count = 0;
 
 /** A simulated directory has no files of settings, and a real read would bring in real time. Returns the undo. */
 export function useNoSettings(): () => void {
@@ -48,7 +47,8 @@ export class Process {
   private constructor(site: Site, machine: Machine) {
     this.#site = site;
     this.#machine = machine;
-    this.name = `${machine.name}-p${++count}`;
+    // The name seeds the host's random numbers, so it must not depend on earlier tests.
+    this.name = `${machine.name}-p${site.world.hosts().length}`;
     this.host = site.world.addHost(this.name, { usesPromises: true, skewMs: startMs });
   }
 

@@ -1,6 +1,6 @@
 /** Steps of a life cycle that concern restores: several processes, visitors, and corrected clocks. */
 import assert from 'node:assert/strict';
-import { BackupFault } from '../../../client/backup/fault.ts';
+import { BackupFault, TargetFault } from '../../../client/backup/fault.ts';
 import type { Application } from './application.ts';
 import { Group } from './group.ts';
 import type { Site } from './machine.ts';
@@ -76,8 +76,16 @@ export async function visit(stage: Stage): Promise<void> {
     await stage.stop(visitor);
   }
   owner.isGuarded = true;
-  const isOpen = await stage.started(await owner.boot(), stage.attempt(owner.open(stage.settings)));
-  assert.ok(isOpen || stage.hasLostFile, 'a visitor has locked the owner out');
+  assert.ok((await reopen(stage, owner)) || stage.hasLostFile, 'a visitor has locked the owner out');
+}
+
+/** An empty directory must reject if the store fails, which says nothing about its ownership. It is then opened again. */
+async function reopen(stage: Stage, machine: Application): Promise<boolean> {
+  const opening = (await machine.boot()).open(stage.settings);
+  if (await stage.started(machine, stage.attempt(opening))) return true;
+  const error = await opening.catch((cause) => cause);
+  const isOutage = error instanceof TargetFault && error.message === 'the store is down';
+  return isOutage && machine.state.number === 0 && reopen(stage, machine);
 }
 
 /** The owner's clock is fast for a while. A later moment is restored exactly, or refused. */
