@@ -1,11 +1,11 @@
 /** Measures the lag of a continuous backup, also while no run is going, and reports it to the database and the user. */
-import { ticksPerMs } from '../../wire/instants.ts';
 import { streamReportMs } from '../../wire/messages/survey.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
 import type { Lease } from '../s3/lease.ts';
 import type { Target } from '../target.ts';
 import { inTurns } from '../timing.ts';
+import { ageMsOf } from './age.ts';
 import { hasCode, readChanges, reportLag } from './feed.ts';
 import type { WritePermit } from './permit.ts';
 import { readRecords, restoreRecord, tryRecord, type Records } from './records.ts';
@@ -145,8 +145,7 @@ export class Monitor {
       if (unstored.sinceMs < Infinity) return records;
       const first = await this.#firstChange(line, unstored.checked, at);
       if (first === null) unstored.checked = at;
-      else
-        unstored.sinceMs = nowMs - Math.max((at - first) / ticksPerMs, cluster.wallMsAt(at) - cluster.wallMsAt(first));
+      else unstored.sinceMs = nowMs - (await this.#ageMsOf(first, at, records));
       return records;
     });
   }
@@ -193,6 +192,14 @@ export class Monitor {
       if (hasCode(error, 'history-gone')) return since;
       throw error;
     }
+  }
+
+  /** Each source can miss a step of the clock, and older nodes keep no notes. */
+  async #ageMsOf(version: Version, now: Version, records: Records): Promise<number> {
+    const { clockNotes, dataDirectory } = this.#target.options;
+    const [thenMs, nowMs] = [this.#cluster.wallMsAt(version), this.#cluster.wallMsAt(now)];
+    const sources = [records.clockNotes, (await clockNotes?.(dataDirectory)) ?? []];
+    return Math.max(nowMs - thenMs, ...sources.map((notes) => ageMsOf(version, now, nowMs, notes)));
   }
 
   async #tick(): Promise<void> {
