@@ -88,6 +88,8 @@ const encoder = {
 };
 const keyEncoder = {
   readKey(bytes: Uint8Array, from: number, to: number): Buffer {
+    // lmdb-js has then written past the end of its buffer.
+    if (to >= bytes.length) throw oversizeKey(to - from);
     const key = isLending ? lentKeys.of(bytes, from, to) : copyOf(bytes, from, to);
     noteRead(key, false);
     return key;
@@ -291,7 +293,9 @@ export class LmdbTable implements Table {
   }
 
   write(puts: readonly Put[], done: (error?: Error) => void): void {
-    for (const [key] of puts) {
+    for (const [key, value] of puts) {
+      // Such a key comes from the repair of a damaged row, which LMDB cannot remove.
+      if (value === null && key.length > tableKeyBytesMax) return runLater(() => done(oversizeKey(key.length)));
       if (key.length === 0 || key.length > tableKeyBytesMax) throw new RangeError(`a key has 1 to ${tableKeyBytesMax} bytes, not ${key.length}`);
     }
     const refusal = this.#hasAddressLimit ? this.#lackOfAddressSpace(puts) : null;
@@ -406,6 +410,10 @@ function codeOf(error: unknown): number {
   return Number((error as { readonly code?: unknown } | undefined)?.code);
 }
 
+function oversizeKey(bytes: number): TableDamaged {
+  return new TableDamaged(`a stored key has the impossible size of ${bytes} bytes`);
+}
+
 function damage(error: Error): TableDamaged {
   return new TableDamaged(`LMDB says ${error.message.trimEnd()}`, { cause: error });
 }
@@ -415,6 +423,8 @@ export function whileReading(error: unknown): unknown {
   const code = codeOf(error);
   const isHalted = error instanceof Error && error.message.includes(halted);
   if (isHalted) return new TableHalted('a write of its first page had failed', { cause: error });
+  // lmdb-js gives this error no code.
+  if (error instanceof Error && error.message.startsWith('Invalid key size')) return damage(error);
   return damageCodes.has(code) || code === brokenTransaction ? damage(error as Error) : error;
 }
 

@@ -6,6 +6,7 @@ import { whileReading } from '../../../node/runtime/lmdb-table.ts';
 import { RealDisk } from '../../../node/runtime/real-disk.ts';
 import { TableDamaged, TableHalted, type Put, type Table } from '../../../node/runtime/runtime.ts';
 import { temporaryDirectory } from './bench.ts';
+import { children } from './child.ts';
 
 let directory: ReturnType<typeof temporaryDirectory>;
 beforeEach(() => {
@@ -39,6 +40,26 @@ describe('a table with a page that LMDB can’t have written', () => {
     expect(() => [...table.range(key(0), key(9))]).toThrow(TableDamaged);
     expect(await write(table, [[key(7), Buffer.from('x')]])).toBeInstanceOf(TableDamaged);
     await close(table);
+  });
+});
+
+describe('a key whose size is damaged', () => {
+  it.each([2_057, 4_065])('is reported as damage when it is read or removed: %i bytes', async (size) => {
+    const table = new RealDisk(directory.path).openTable();
+    await write(table, Array.from({ length: 300 }, (_, i): Put => [key(i), Buffer.alloc(200, i)]));
+    await close(table);
+    const file = join(directory.path, 'data', 'data.mdb');
+    const bytes = readFileSync(file);
+    bytes.writeUInt16LE(size, bytes.indexOf(key(7)) - 2);
+    writeFileSync(file, bytes);
+    const child = children.run('remove-rows.ts', directory.path);
+    await child.ended;
+    expect(child.lines).toEqual(['TableDamaged']);
+  });
+
+  // A real key of this size overwrites so much memory that the process may crash first.
+  it('is reported as damage if lmdb-js refuses it', () => {
+    expect(whileReading(new Error('Invalid key size 6e6f'))).toBeInstanceOf(TableDamaged);
   });
 });
 
