@@ -2,6 +2,7 @@
 import { isLeading, parseNotes, type ClockNote } from '../../client/formats/clock-notes.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import { reservedKey } from '../../client/wire/placement/reserved-keys.ts';
+import { clockToleranceMs } from '../../client/wire/version-lead.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { Levels } from '../membership/levels.ts';
 import type { Notices } from '../reserved/notices.ts';
@@ -40,12 +41,22 @@ export class LeadNotes {
     const { clock, nowMs, levels } = this.#options;
     if (levels.current < level || !clock.clusterTime.isKnown) return;
     const { leadMs } = clock;
+    const note = { boot: '', offsetMs: 0, wallMs: Math.round(clock.clusterTime.nowMs), leadMs };
     this.#leastMs = Math.min(this.#leastMs, leadMs);
     if (this.#unstored === undefined && isLeading({ leadMs: leadMs - this.#leastMs })) {
-      this.#unstored = { boot: '', offsetMs: 0, wallMs: Math.round(clock.clusterTime.nowMs), leadMs };
+      this.#unstored = note;
       this.#leastMs = leadMs;
     }
-    if (this.#unstored !== undefined && nowMs() >= this.#dueMs) this.#store(this.#unstored);
+    if (nowMs() < this.#dueMs) return;
+    if (this.#unstored !== undefined) this.#store(this.#unstored);
+    else if (this.#endsLead(note)) this.#store(note);
+  }
+
+  /** A stop or a second step ends a lead early. Without a note of that, later writes would seem older than they are. */
+  #endsLead({ wallMs, leadMs }: ClockNote): boolean {
+    const last = this.all.at(-1);
+    // A node that has just started may not have seen the leading versions yet.
+    return last !== undefined && isLeading(last) && leadMs <= clockToleranceMs && wallMs >= last.wallMs + last.leadMs;
   }
 
   #store(note: ClockNote): void {
@@ -54,7 +65,7 @@ export class LeadNotes {
     this.#dueMs = Infinity;
     ownCommits.write(key, value, notices.get(key)?.version ?? 0, ([tag]) => {
       this.#dueMs = nowMs() + retryMs;
-      if (tag === Tag.committed) this.#unstored = undefined;
+      if (tag === Tag.committed && note === this.#unstored) this.#unstored = undefined;
     });
   }
 }

@@ -9,24 +9,35 @@ import { leadingRate } from '../../wire/version-lead.ts';
 
 const versionMsOf = ({ wallMs, leadMs }: ClockNote): number => wallMs + leadMs;
 
-/** The note that the database would have made at a version, if it has been running since the note `before`. */
-function noteAt(versionMs: number, before: ClockNote | undefined): ClockNote {
-  if (before === undefined) return { boot: '', offsetMs: 0, wallMs: versionMs, leadMs: 0 };
-  const wallMs = Math.min(versionMs, before.wallMs + (versionMs - versionMsOf(before)) / leadingRate);
-  return { ...before, wallMs, leadMs: versionMs - wallMs };
-}
+/** The time of day at a version, if the database has been running since the note `before`. */
+const wallMsAt = (versionMs: number, before: ClockNote | undefined): number =>
+  before ? Math.min(versionMs, before.wallMs + (versionMs - versionMsOf(before)) / leadingRate) : versionMs;
 
 /** `nowMs` is the time of day at the version `now`. */
-export function ageMsOf(version: Version, now: Version, nowMs: number, notes: readonly ClockNote[]): number {
+export function ageMsOf(
+  version: Version,
+  now: Version,
+  nowMs: number,
+  sources: readonly (readonly ClockNote[])[],
+): number {
   const versionMs = wallMsOf(version);
   // The note of a restart can have the version of the last write, rounded down by a millisecond.
-  const index = notes.findLastIndex((note) => versionMsOf(note) < versionMs - 1);
+  const isBefore = (note: ClockNote): boolean => versionMsOf(note) < versionMs - 1;
+  const befores = sources.flatMap((notes) => notes.findLast(isBefore) ?? []);
   const present: ClockNote = { boot: '', offsetMs: 0, wallMs: nowMs, leadMs: wallMsOf(now) - nowMs };
-  let [earlier, ageMs] = [noteAt(versionMs, notes[index]), 0];
-  for (const later of [...notes.slice(index + 1), present]) {
-    const setBackMs = later.boot === earlier.boot ? earlier.offsetMs - later.offsetMs : 0;
-    ageMs += Math.max(versionMsOf(later) - versionMsOf(earlier), later.wallMs - earlier.wallMs + setBackMs);
-    earlier = later;
-  }
-  return ageMs;
+  const ageMsBy = (notes: readonly ClockNote[]): number => {
+    const index = notes.findLastIndex(isBefore);
+    const own = notes[index];
+    // Another source can know of a restart or a correction that has shortened the lead before the write.
+    const newer = befores.filter((note) => own !== undefined && versionMsOf(note) >= versionMsOf(own) - 1);
+    const wallMs = Math.max(...[own, ...newer].map((note) => wallMsAt(versionMs, note)));
+    let [earlier, ageMs] = [{ ...(own ?? present), wallMs, leadMs: versionMs - wallMs }, 0];
+    for (const later of [...notes.slice(index + 1), present]) {
+      const setBackMs = later.boot === earlier.boot ? earlier.offsetMs - later.offsetMs : 0;
+      ageMs += Math.max(versionMsOf(later) - versionMsOf(earlier), later.wallMs - earlier.wallMs + setBackMs);
+      earlier = later;
+    }
+    return ageMs;
+  };
+  return Math.max(...sources.map(ageMsBy));
 }

@@ -98,7 +98,10 @@ export class Continuous {
    */
   async keep(first?: (own: (held: Target) => Promise<void>) => Promise<void>): Promise<void> {
     const { target } = this.#job;
-    await first?.((held) => this.#connected(held, (job, cluster, monitor) => this.#own(job, cluster, monitor)));
+    // The connection must outlast the lock, so that the node hears of its loss at once.
+    await first?.((held) =>
+      this.#connected(target, (job, cluster, monitor) => this.#own({ ...job, target: held }, cluster, monitor)),
+    );
     while (!target.signal.aborted)
       await this.#connected(target, (job, cluster, monitor) => this.#contend(job, cluster, monitor)).catch(
         async (error: unknown) => {
@@ -235,7 +238,7 @@ export class Continuous {
       const { isStandby, hasUnstored, records } = monitor;
       const blockedMs = target.nowMs - (this.#last?.sinceMs ?? beganMs);
       let pauseMs: number = retryMs.failed;
-      if (error instanceof NotOwner) pauseMs = retryMs.refused;
+      if (error instanceof NotOwner) pauseMs = this.#guard?.owesRefusal === true ? retryMs.failed : retryMs.refused;
       else if (error instanceof StillBlank) pauseMs = hasUnstored ? 0 : this.#options.everyMs;
       else if (error instanceof TargetBusy) {
         this.#options.onWaiting?.(isStandby);

@@ -124,16 +124,19 @@ export class Monitor {
     return this.#looks(async () => {
       const [cluster, { nowMs, name }] = [this.#cluster, this.#target];
       const { line, at } = await cluster.origin();
+      const wasStandby = this.isStandby;
       const records = await this.#reports(async () => (this.records = await readRecords(cluster, line)));
       this.#lookedAtMs = nowMs;
       this.#hasStoodBy ||= this.isStandby;
+      const permit = records.reports.get(name)?.permit;
+      // A writer that has lost its lease revokes the permit in its last report.
+      if (this.isStandby || (wasStandby && permit !== undefined)) this.#permit?.follow(permit);
       this.standbys = await registerStandby(cluster, records, {
         target: this.#target,
         sender: this.#options.sender,
         isStandby: this.isWriting || this.isLeaving ? false : this.isStandby || undefined,
         now: at,
       });
-      if (this.isStandby) this.#permit?.follow(records.reports.get(name)?.permit);
       if (this.#stream !== undefined || this.isStandby) {
         this.#unstored = undefined;
         return records;
@@ -198,8 +201,9 @@ export class Monitor {
   async #ageMsOf(version: Version, now: Version, records: Records): Promise<number> {
     const { clockNotes, dataDirectory } = this.#target.options;
     const [thenMs, nowMs] = [this.#cluster.wallMsAt(version), this.#cluster.wallMsAt(now)];
-    const sources = [records.clockNotes, (await clockNotes?.(dataDirectory)) ?? []];
-    return Math.max(nowMs - thenMs, ...sources.map((notes) => ageMsOf(version, now, nowMs, notes)));
+    // The reports must go on if the file is unreadable. The next run raises that error.
+    const sources = [records.clockNotes, (await clockNotes?.(dataDirectory).catch(() => [])) ?? []];
+    return Math.max(nowMs - thenMs, ageMsOf(version, now, nowMs, sources));
   }
 
   async #tick(): Promise<void> {

@@ -3,9 +3,9 @@ import { refusalIn } from '../../wire/messages/backup-records.ts';
 import type { RawCluster } from '../cluster.ts';
 import { TargetBusy } from '../fault.ts';
 import type { Target } from '../target.ts';
-import { NotOwner } from './ownership.ts';
+import { checkOwner, NotOwner, readStanding } from './ownership.ts';
 import { WritePermit } from './permit.ts';
-import { readRecords, tryRecord, type Records } from './records.ts';
+import { readRecords, restoreRecord, tryRecord, type Records } from './records.ts';
 import { readStart, runPattern, runsIn, type RunStart } from './runs.ts';
 
 interface Successor {
@@ -16,6 +16,8 @@ interface Successor {
 }
 
 export class WriteGuard {
+  /** The database could not store the refusal of the last review. */
+  owesRefusal = false;
   readonly #target: Target;
   readonly #permit: WritePermit | undefined;
   #isActive = false;
@@ -50,15 +52,20 @@ export class WriteGuard {
   }
 
   /** After an attempt to write to the series has failed with `error`. Resolves to a refusal that it has just recorded. */
-  async review(cluster: RawCluster, { all, facts }: Records, error: unknown): Promise<NotOwner | undefined> {
+  async review(cluster: RawCluster, { all, facts, isDrill }: Records, error: unknown): Promise<NotOwner | undefined> {
+    this.owesRefusal = false;
     if (!this.#isActive || !(error instanceof TargetBusy || error instanceof NotOwner)) return undefined;
     const { name, path } = this.#target;
     const own = all.filter((each) => each.name === name);
     const isOwnLock = error instanceof TargetBusy && error.holders.length === 1 && error.holders[0] === own[0]?.lease;
-    if (this.#permit !== undefined && !isOwnLock) this.#permit.isContested = true;
+    if (!isOwnLock) this.#permit?.contest();
     if (refusalIn(own) !== undefined) return undefined;
+    // The application can write before the first run. Without a position, only `checkOwner` can tell that it is displaced.
+    const hadLock = !isDrill && own[0]?.lease !== undefined && (isOwnLock || error instanceof NotOwner);
     // The own lock does not rule out a successor, because a late renewal can bring its entry back.
-    const successor = facts.get(name)?.positions === undefined ? null : await this.#successor(cluster);
+    let successor = hadLock || facts.get(name)?.positions !== undefined ? await this.#successor(cluster) : null;
+    // A machine that has gone and has changed nothing is no successor.
+    if (isOwnLock && successor !== null && (await this.#mayOwn(cluster))) successor = null;
     if (this.#permit !== undefined && isOwnLock && successor === null) this.#permit.isContested = false;
     // The series was never this database's, or an operator has decided that it belongs to another one.
     if (successor === null ? error instanceof NotOwner : successor.start?.isHandover === true) this.stop();
@@ -69,16 +76,25 @@ export class WriteGuard {
       `${path.slice(-500)} over, in run ${parseInt(successor.run)}. Stop this application, or start it in an empty directory. ` +
       'To go on with this database instead, stop the other one and run dtp backup with --take-over.';
     const isRecorded = await tryRecord(cluster, { name, refusal: { epoch: successor.epoch, message } });
+    this.owesRefusal = !isRecorded;
     return isRecorded ? new NotOwner('other', message) : undefined;
   }
 
-  /** The first run after this database's last one, unless the newest run is its own. */
+  async #mayOwn(cluster: RawCluster): Promise<boolean> {
+    return checkOwner(cluster, await readStanding(cluster, this.#target.folder()), true).then(
+      () => true,
+      (error: Error) => (error instanceof NotOwner ? false : Promise.reject(error)),
+    );
+  }
+
+  /** The first run after the last one that this database has written or restored, unless that is the newest. */
   async #successor(cluster: RawCluster): Promise<Successor | null> {
     const series = this.#target.folder();
     const runs = (await runsIn(series).names()).filter((name) => runPattern.test(name)).sort();
     // Read after the store, because a writer records its position before it creates its run.
     const { positions, facts, line } = await readRecords(cluster, (await cluster.origin()).line);
-    const [newest, last] = [runs.at(-1), runs.findLastIndex((name) => positions.some(({ run }) => run === name))];
+    const known = [...positions.map(({ run }) => run), facts.get(restoreRecord)?.link?.branch];
+    const [newest, last] = [runs.at(-1), runs.findLastIndex((name) => known.includes(name))];
     if (newest === undefined || last === runs.length - 1) return null;
     const run = runs[last + 1] as string;
     const start = await readStart(series, run);

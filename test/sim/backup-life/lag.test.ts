@@ -15,6 +15,12 @@ it.each([
   'cluster back:3600000 write stop boot',
   'cluster back:20000 write stop boot',
   'back:3600000 stop boot stop boot write',
+  'back:20000 stop boot write',
+  'cluster back:20000 stop boot write',
+  'back:3600000 stop boot stop boot write stop boot',
+  'stop reboot boot write stop boot stop reboot boot',
+  'back:3600000 back:-3600000 write',
+  'write stop boot unreadable',
 ])('the lag is the age of the write: %s', async (story) => {
   const { world, store, owner, settle } = await production();
   let writtenMs;
@@ -24,6 +30,7 @@ it.each([
     stop: () => (owner.host.crash(), world.runFor(30_000)),
     boot: () => owner.boot(3_600_000),
     reboot: () => (owner.bootId += ' again'),
+    unreadable: () => Object.assign(owner.job.target.options, { clockNotes: () => Promise.reject(new Error('EIO')) }),
     cluster: () => (owner.hasClockFile = false),
   };
   store.downFor.add('all');
@@ -34,5 +41,6 @@ it.each([
   owner.protect();
   await world.runFor(2_000);
   const [{ lagMs }] = await settle(owner.raw.backupStatus());
+  expect(owner.messages.join()).not.toContain('EIO');
   expect(Math.abs(lagMs - (world.nowMs - writtenMs))).toBeLessThan(2_500);
 });
