@@ -11,5 +11,7 @@ export class Application extends Machine {
   /** It was started as by `open`, which refuses writes when the series is lost. Its directory remembers that. */
   isGuarded = false;
   wasGuarded = false;
+  /** Who has taken the series during a pause, until this machine restarts or has the series again. */
+  successor: Application | undefined;
   writes: { state: State; atMs: number; version: number }[] = [];
 }

@@ -166,11 +166,19 @@ export class Life {
       this.#hold(machine, found);
       return false;
     }
+    if (machine.successor) await this.#checkReturn(machine);
     this.#hold(machine, state);
     machine.writes.push({ state, atMs: store.nowMs, version: (await settle(machine.db.entry('state'))).version });
     if (machine.isDrill) this.#drilled.add(state);
     this.#note(`${machine.name} writes state ${state.number}`);
     return true;
+  }
+
+  /** A displaced owner may write again only if its successor has gone, and has stored no change. */
+  async #checkReturn({ successor, state }: Application): Promise<void> {
+    const found = await this.#truth.restore();
+    const hasAll = includes(state, found instanceof BackupFault ? this.#newest : found);
+    assert.ok(hasAll && successor !== this.#owner, 'a displaced owner has acknowledged a later write');
   }
 
   async #work(): Promise<void> {
@@ -259,7 +267,7 @@ export class Life {
 
   async #resume(machine: Application): Promise<void> {
     await machine.boot();
-    machine.wasCutOff = false;
+    [machine.wasCutOff, machine.successor] = [false, undefined];
     machine.wasGuarded ||= machine.isGuarded;
     machine.isGuarded = this.#site.world.random.chance(0.4);
     if (machine.isGuarded)
@@ -306,6 +314,7 @@ export class Life {
     for (const each of this.#up) await this.#stop(each, false);
     await machine.boot();
     [machine.wasGuarded, machine.isGuarded] = [machine.wasGuarded || machine.isGuarded, false];
+    machine.successor = undefined;
     const isOwner = await settle(this.#attempt(takeOver(machine.job)));
     this.#note(`${machine.name} takes over`);
     this.#newest = this.#truth.states[0];
@@ -342,6 +351,11 @@ export class Life {
     store.downFor.clear();
     assert.ok(!(isDisplaced && owner.isGuarded && isAcknowledged), 'a displaced owner has acknowledged a write');
     if (isDisplaced) assert.equal(await this.#isFlushed(owner, 5_000), false, 'a displaced owner has flushed');
+    if (!isDisplaced || !owner.isGuarded) return;
+    owner.successor = fresh;
+    // By then, a writer that is still asking the store has given up.
+    await world.runFor(11_000);
+    await this.#write(owner);
   }
 
   async #isFlushed({ db }: Application, timeoutMs: number): Promise<boolean> {
@@ -438,6 +452,7 @@ export class Life {
     assert.ok(!this.#drilled.has(this.#newest), 'a drill has taken the series');
     const owners = this.#up.filter(({ continuous, wasCutOff }) => continuous?.stream && !wasCutOff);
     assert.ok(owners.length <= 1, 'a live owner was displaced');
+    for (const machine of this.#up) if (machine.continuous?.stream) machine.successor = undefined;
     for (const machine of this.#up) await this.#checkLag(machine);
   }
 
