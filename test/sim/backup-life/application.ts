@@ -11,7 +11,7 @@ export class Application extends Machine {
   /** It was started as by `open`, which refuses writes when the series is lost. Its directory remembers that. */
   isGuarded = false;
   wasGuarded = false;
-  /** Who has taken the series during a pause, until this machine restarts or has the series again. */
+  /** The machine that took over the backup series while this one was paused. A restart or regained ownership clears it. */
   successor: Application | undefined;
   writes: { state: State; atMs: number; version: number }[] = [];
 }
