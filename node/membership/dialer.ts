@@ -30,6 +30,7 @@ export interface DialerOptions {
 }
 
 const knockIntervalMs = 1_000;
+const notNeeded = 'the peer is connected another way or is no longer needed';
 
 export class Dialer {
   readonly #options: DialerOptions;
@@ -68,17 +69,27 @@ export class Dialer {
     } = this.#options;
     if (!this.#isRunning) return;
     for (const [node, link] of this.#links) {
-      const session = sessions.get(node);
-      // The link itself reports a session that has ended.
-      if (session === undefined ? link.url === this.#addressesOf(node)[0] : link.session === session || !session.open)
-        continue;
-      this.#links.delete(node);
-      link.close('the peer is connected another way or is no longer needed');
+      if (!sessions.has(node) && link.url !== this.#addressesOf(node)[0]) this.#unlink(node);
     }
     for (const node of active) {
       if (node > self && !sessions.has(node) && !this.#links.has(node)) this.#link(node);
       if (node !== self) this.#knockIfDue(node);
     }
+  }
+
+  isInHandshake(node: string): boolean {
+    return this.#links.get(node)?.isInHandshake === true;
+  }
+
+  /** Ends the other dials to a node that has just connected, because they would replace its session. */
+  connected(node: string, session: Session): void {
+    this.#knocks.get(node)?.close(notNeeded);
+    if (this.#links.get(node)?.session !== session) this.#unlink(node);
+  }
+
+  #unlink(node: string): void {
+    this.#links.get(node)?.close(notNeeded);
+    this.#links.delete(node);
   }
 
   #addressesOf(node: string): string[] {

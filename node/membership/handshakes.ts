@@ -36,10 +36,17 @@ export interface HandshakesOptions {
 export class Handshakes {
   readonly #options: HandshakesOptions;
   readonly #isConnected: (node: string) => boolean;
+  /** Whether this node's own link to that node is in its handshake. */
+  readonly #isLinking: (node: string) => boolean;
 
-  constructor(options: HandshakesOptions, isConnected: (node: string) => boolean) {
+  constructor(
+    options: HandshakesOptions,
+    isConnected: (node: string) => boolean,
+    isLinking: (node: string) => boolean,
+  ) {
     this.#options = options;
     this.#isConnected = isConnected;
+    this.#isLinking = isLinking;
   }
 
   hello(expectedNodeId: string, version: number, isKnock: boolean): Hello {
@@ -167,7 +174,10 @@ export class Handshakes {
     if (removal !== null) return removal;
     const member = view.members.find(({ id }) => id === node);
     if (member === undefined) return refusal('wrong-node', `node ${node} is not a member of cluster ${view.cluster}`);
-    if (knocks !== true || full !== null) return null;
+    if (knocks !== true) return null;
+    // If both nodes accepted, each would then end the session that the other one keeps.
+    if (this.#isLinking(node)) return refusal('unreachable', `a handshake with node ${node} is in progress`);
+    if (full !== null) return null;
     // A process that runs on a copy of the member's directory must not displace it.
     if (this.#isConnected(node)) return refusal('unreachable', `node ${node} is connected already`);
     return url === member.url ? null : refusal('unreachable', `the configuration has node ${node} at ${member.url}`);

@@ -82,7 +82,7 @@ export class Peers implements Outbox, LevelListener {
     this.#options = options;
     this.contacts = new Contacts({ ...options, nowMs: () => options.runtime.clock.monotonicMs() });
     this.distances = new MeasuredDistances(options.topology.self, this.records);
-    this.#introductions = new Handshakes(options, (node) => this.isUp(node));
+    this.#introductions = new Handshakes(options, (node) => this.isUp(node), (node) => this.#dialer.isInHandshake(node));
     const { runtime, topology, configured = [], heartbeatIntervalMs, loopback } = options;
     this.#dialer = new Dialer({
       runtime, topology, configured, sessions: this.#sessions,
@@ -253,6 +253,7 @@ export class Peers implements Outbox, LevelListener {
       this.#lost(nodeId, { code: null, message: 'replaced by a newer session' });
     }
     this.#sessions.set(nodeId, session);
+    this.#dialer.connected(nodeId, session);
     this.records.of(nodeId).setSession(session);
     this.#toldFaults.delete(nodeId);
     this.contacts.met(nodeId);

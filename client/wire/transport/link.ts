@@ -90,6 +90,11 @@ export class Link {
     return this.#current !== null && this.#current.open ? this.#current : null;
   }
 
+  /** A hello is sent, so the peer may have opened the session already. */
+  get isInHandshake(): boolean {
+    return this.#current?.isInHandshake === true;
+  }
+
   /** The options with which the current session was dialed. */
   get sessionOptions(): SessionOptions {
     return this.#sessionOptions;

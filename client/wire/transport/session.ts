@@ -194,6 +194,10 @@ export class Session {
     return this.#state === 'open';
   }
 
+  get isInHandshake(): boolean {
+    return this.#state === 'greeting';
+  }
+
   /** No recent heartbeat was answered, as after a stall of this process. The peer may have ended the session meanwhile. */
   get isUnconfirmed(): boolean {
     return this.#environment.clock.monotonicMs() - this.#confirmedAtMs > this.#options.acceptablePauseMs;

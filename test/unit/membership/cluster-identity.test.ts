@@ -24,6 +24,7 @@ function nodeOf(self, stored, known = otherDisk) {
       histories: { latestOf: () => known },
     },
     () => false,
+    () => false,
   );
   const answerTo = (dialer) => overWire(introductions.judgeHello(overWire(dialer.introductions.hello(self, 2, false))));
   return { clusterIdentity, introductions, answerTo };

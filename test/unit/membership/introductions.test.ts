@@ -18,6 +18,7 @@ const nodeOf = (self: string, known: number, { url, isConnected = false } = {}):
       histories: { latestOf: () => null },
     },
     () => isConnected,
+    () => false,
   );
 
 it.each([
