@@ -18,11 +18,12 @@ export interface LeadNotesOptions {
   readonly clock: Pick<HybridClock, 'leadMs' | 'clusterTime'>;
   readonly nowMs: () => number;
   readonly levels: Pick<Levels, 'current'>;
-  readonly notices: Pick<Notices, 'get'>;
+  readonly notices: Pick<Notices, 'get' | 'follow'>;
   readonly ownCommits: Pick<OwnCommits, 'write'>;
 }
 
 export class LeadNotes {
+  all: readonly ClockNote[] = [];
   readonly #options: LeadNotesOptions;
   /** The smallest lead since the last note. Only a step raises the lead. */
   #leastMs = 0;
@@ -31,10 +32,7 @@ export class LeadNotes {
 
   constructor(options: LeadNotesOptions) {
     this.#options = options;
-  }
-
-  get all(): ClockNote[] {
-    return parseNotes(Buffer.from(this.#options.notices.get(key)?.value ?? Buffer.from('[]')).toString());
+    options.notices.follow(key, ({ value }) => (this.all = parseNotes(Buffer.from(value ?? []).toString())));
   }
 
   tick(): void {
