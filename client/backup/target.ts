@@ -39,6 +39,7 @@ export interface TargetOptions extends LocalOptions {
   readonly clockNotes?: typeof readClockNotes;
   readonly disk?: Folder;
   readonly lockWriter?: LeaseOptions['lockWriter'];
+  readonly isSibling?: (id: string) => Promise<boolean>;
 }
 
 /** `backup` is held while backups are added or removed, and `stream` for as long as a stream runs. */

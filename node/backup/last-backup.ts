@@ -129,18 +129,23 @@ export class LastBackup {
       const record = parseRecord(text);
       if (record === null)
         return client.send([Tag.failed, request, 'invalid-argument', 'That is not a backup record.']);
-      const { name, report, facts, refusal } = record;
+      const { name, report, facts, refusal, contest } = record;
       const live = status.records?.find((each) => each.name === name)?.report;
       // A process that has not noticed the writer yet must not replace its report.
       if (report?.isWriting === false && !facts && live?.isWriting === true && live.sender !== report.sender)
         return client.send([Tag.statusIs, request, {}]);
       if (report !== undefined && !isOutdated(status.records ?? [], record)) writeFence.renew(name, report, client);
-      const signed = refusal ? { ...record, refusal: { ...refusal, user: client.account?.user ?? null } } : record;
+      const user = client.account?.user ?? null;
+      const signed = {
+        ...record,
+        ...(refusal && { refusal: { ...refusal, user } }),
+        ...(contest && { contest: { user } }),
+      };
       commit(this.#replacement(withRecord(this.#stored(), signed, wallMs)), report ? name : undefined);
     } else if (lagMs === null)
       commit(
         this.#replacement(
-          this.#stored().map((each) => ({ ...each, report: null, refusal: null })),
+          this.#stored().map((each) => ({ ...each, report: null, refusal: null, contest: null })),
           true,
         ),
       );

@@ -19,5 +19,7 @@ export function withRecord(records: readonly StoredRecord[], record: BackupRecor
   const before = records.find(({ name }) => name === record.name);
   if (isOutdated(records, record)) return [...records];
   const atMs = record.report === undefined ? (before?.atMs ?? nowMs) : nowMs;
-  return [...records.filter((each) => each !== before), { ...before, ...record, atMs }].slice(-recordsMax);
+  const isNewRun = (record.facts?.epoch ?? 0) > (before?.facts?.epoch ?? 0);
+  const kept = before?.contest && isNewRun ? { ...before, contest: null } : before;
+  return [...records.filter((each) => each !== before), { ...kept, ...record, atMs }].slice(-recordsMax);
 }

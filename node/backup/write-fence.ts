@@ -33,6 +33,9 @@ const unheardMsMax = 4_000;
 const tickMsMax = 1_000;
 const asking =
   'the database cannot confirm that it still owns its backup series. It was paused, or another process has the lock';
+const contested =
+  'another database has taken the lock of this one’s backup series. Writes go on once a process with the option backup gets it back. ' +
+  'If that backup has ended for good, run dtp backup --retire --data with this directory';
 /**
  * Without `setAccess`, because an administrator must be able to remove a backup user who stops the writes wrongly. Only the
  * acknowledgement of such a change is withheld.
@@ -45,6 +48,7 @@ export class WriteFence {
   readonly #deadlines = new Map<string, Deadline>();
   #refusal: string | undefined;
   #refusedBy: string | null = null;
+  #contest: BackupRecord['contest'];
   /** The acknowledgements of commits that were under way when a permit ended. */
   #held: (() => void)[] = [];
   #tickedAtMs: number;
@@ -56,6 +60,7 @@ export class WriteFence {
 
   get cause(): BackupStatus['writesStopped'] {
     if (this.#refusal !== undefined) return { message: this.#refusal, user: this.#refusedBy };
+    if (this.#contest) return { message: contested, user: this.#contest.user ?? null };
     const lapsed = [...this.#deadlines.values()].find((each) => this.#hasPassed(each));
     return lapsed && { message: asking, user: lapsed.client.account?.user ?? null };
   }
@@ -78,16 +83,17 @@ export class WriteFence {
   adopt(records: readonly BackupRecord[]): void {
     this.#refusal = refusalIn(records);
     this.#refusedBy = records.find((each) => refusalIn([each]) !== undefined)?.refusal?.user ?? null;
+    this.#contest = records.find(({ contest }) => contest)?.contest;
     this.#release();
   }
 
   /** Clients repeat a write that is `unavailable` until its deadline. */
   refusalOf(message: Message): Message | null {
-    if (this.#refusal === undefined && this.#deadlines.size === 0) return null;
+    if (this.#refusal === undefined && !this.#contest && this.#deadlines.size === 0) return null;
     if (message[0] !== Tag.commit && !otherWrites.has(message[0])) return null;
     if ((this.#refusal === undefined && !this.#isUnconfirmed) || this.#onlyReads(message)) return null;
     const request = message[1] as number;
-    if (this.#refusal === undefined) return [Tag.failed, request, 'unavailable', asking];
+    if (this.#refusal === undefined) return [Tag.failed, request, 'unavailable', this.#contest ? contested : asking];
     return addNames<Message>([Tag.failed, request, 'backup-refused', this.#refusal], { reason: 'not-owner' });
   }
 
@@ -117,6 +123,7 @@ export class WriteFence {
   }
 
   get #isUnconfirmed(): boolean {
+    if (this.#contest) return true;
     for (const deadline of this.#deadlines.values()) if (this.#hasPassed(deadline)) return true;
     return false;
   }

@@ -19,7 +19,7 @@ import { Catalog } from '../stream/catalog.ts';
 import { hasCode } from '../stream/feed.ts';
 import { isBlank } from '../stream/ownership.ts';
 import { pickMoment, type Picked } from '../stream/pick.ts';
-import { readRecords, restoreRecord, type Records } from '../stream/records.ts';
+import { forgetRivals, readRecords, restoreRecord, type Records } from '../stream/records.ts';
 import { checkUnreserved, Reserved } from '../stream/standbys.ts';
 import type { Target } from '../target.ts';
 
@@ -227,6 +227,8 @@ function restore(job: Job, asDrill: boolean, requireCleanEnd = false): Promise<v
     if (stage === 'in-use') return;
     const isDrill = asDrill || plan?.isDrill === true;
     if (stage !== 'loaded') await closeIfEmpty(cluster);
+    // A database that was displaced while it was empty would refuse the writes of its restore.
+    await forgetRivals(cluster, records.all);
     await target.keepingDownloads(async (source) => {
       const picked = await pickFor(
         { ...job, target: source },

@@ -38,6 +38,15 @@ export async function lockWriter(which: 'new' | 'dead', id: string, options: Loc
   }
 }
 
+/** Whether a process of this embedded database has made the entry. The temporary directory is shared with other databases. */
+export async function isSibling(id: string, { dataDirectory }: LocalOptions): Promise<boolean> {
+  try {
+    return dataDirectory !== undefined && (await stat(await directoryOf(id, dataDirectory))).isDirectory();
+  } catch {
+    return false;
+  }
+}
+
 /** A copy of the parent, or of its disk, gives other names: there, a live writer's directory is unlocked too. */
 async function directoryOf(id: string, parent: string): Promise<string> {
   const { dev, ino } = await stat(parent, { bigint: true });

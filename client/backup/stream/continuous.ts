@@ -220,7 +220,7 @@ export class Continuous {
   async #review(cluster: RawCluster, monitor: Monitor, error: unknown): Promise<unknown> {
     if (this.#guard === undefined || this.#job.target.signal.aborted) return error;
     const records = await monitor.look();
-    const refusal = monitor.isStandby ? undefined : await this.#guard.review(cluster, records, error);
+    const refusal = monitor.isStandby ? undefined : await this.#guard.review(cluster, monitor, records, error);
     if (refusal === undefined) return error;
     if (error instanceof NotOwner) return refusal;
     this.#options.onError(refusal, retryMs.urgent);
@@ -238,7 +238,7 @@ export class Continuous {
       const { isStandby, hasUnstored, records } = monitor;
       const blockedMs = target.nowMs - (this.#last?.sinceMs ?? beganMs);
       let pauseMs: number = retryMs.failed;
-      if (error instanceof NotOwner) pauseMs = this.#guard?.owesRefusal === true ? retryMs.failed : retryMs.refused;
+      if (error instanceof NotOwner) pauseMs = this.#guard?.owesRecord === true ? retryMs.failed : retryMs.refused;
       else if (error instanceof StillBlank) pauseMs = hasUnstored ? 0 : this.#options.everyMs;
       else if (error instanceof TargetBusy) {
         this.#options.onWaiting?.(isStandby);
@@ -276,8 +276,9 @@ export class Continuous {
       const wasWriting = monitor.isWriting;
       [monitor.isWriting, monitor.lease] = [false, undefined];
       // Another writer has taken the lease.
-      if (target.signal.reason instanceof TargetBusy) this.#guard?.permit?.revoke();
-      if (wasWriting) await monitor.report();
+      const isLost = target.signal.reason instanceof TargetBusy;
+      if (isLost) this.#guard?.permit?.revoke();
+      if (wasWriting) await monitor.report(isLost ? { contest: {} } : undefined);
     }
   }
 

@@ -1,5 +1,5 @@
 /** Measures the lag of a continuous backup, also while no run is going, and reports it to the database and the user. */
-import { streamReportMs } from '../../wire/messages/survey.ts';
+import { streamReportMs, type BackupRecord } from '../../wire/messages/survey.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
 import type { Lease } from '../s3/lease.ts';
@@ -160,7 +160,7 @@ export class Monitor {
   }
 
   /** Stores the lag and the writer's position in the database. Resolves to false if it cannot. */
-  report(): Promise<boolean> {
+  report(finding?: Pick<BackupRecord, 'contest'>): Promise<boolean> {
     return this.#reports(async () => {
       const { lagMs, isWriting, problem } = this;
       const { name, path, nowMs } = this.#target;
@@ -174,7 +174,9 @@ export class Monitor {
       ];
       this.#reported = { atMs: nowMs, state: this.#state };
       const record = { name, report, ...(facts && { facts }), ...(lease !== undefined && { lease }) };
-      return tryRecord(this.#cluster, record);
+      // A valid lease rules out a rival, whatever another process has seen.
+      const verdict = (this.lease?.validForMs ?? 0) > 0 ? { contest: null } : permit && finding;
+      return tryRecord(this.#cluster, { ...record, ...verdict });
     });
   }
 

@@ -24,15 +24,13 @@ export class WritePermit {
   isContested = false;
   readonly #target: Target;
   #end: Instant;
-  /** The end of the last permit that this process has taken over from a writer. */
-  #followed: Instant;
   #lastCall: Instant;
   #askingSinceMs: number | undefined;
   #answeredAtMs = -Infinity;
 
   constructor(target: Target) {
     this.#target = target;
-    this.#end = this.#followed = this.#lastCall = this.#after(0);
+    this.#end = this.#lastCall = this.#after(0);
     target.remote?.bucket.pace.listeners.add(() => (this.#answeredAtMs = target.nowMs));
   }
 
@@ -49,17 +47,10 @@ export class WritePermit {
     this.extend(0);
   }
 
-  /** Takes back this process's own extensions. The last writer's permit stays, because the lock may be a sibling's. */
-  contest(): void {
-    this.isContested = true;
-    this.extend(Math.max(0, Math.min(this.#msUntil(this.#end), this.#msUntil(this.#followed))));
-  }
-
   /** A standby goes on from the writer's permit. A writer that `open` has not started issues none. */
   follow(permit: Permit | undefined): void {
     this.isContested = false;
     this.extend(permit && Math.min(permit.forMs, permit.untilMs - this.#after(0).wallMs));
-    this.#followed = this.#end;
   }
 
   /** For the next report. `onRenewed` is called when a lease that was invalid has been renewed. */

@@ -103,6 +103,12 @@ export function tryRecord({ calls, options }: RawCluster, record: BackupRecord &
   });
 }
 
+/** Ends the refusals and contests in these records. */
+export async function forgetRivals(cluster: RawCluster, records: readonly BackupRecord[]): Promise<void> {
+  for (const { name, refusal, contest } of records)
+    if (refusal || contest) await tryRecord(cluster, { name, refusal: null, contest: null });
+}
+
 /** Replaces the facts about the database's restore. */
 export async function recordRestore(
   cluster: RawCluster,

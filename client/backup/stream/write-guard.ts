@@ -2,10 +2,12 @@
 import { refusalIn } from '../../wire/messages/backup-records.ts';
 import type { RawCluster } from '../cluster.ts';
 import { TargetBusy } from '../fault.ts';
+import { isSibling } from '../s3/local-writers.ts';
 import type { Target } from '../target.ts';
+import type { Monitor } from './monitor.ts';
 import { checkOwner, NotOwner, readStanding } from './ownership.ts';
 import { WritePermit } from './permit.ts';
-import { readRecords, restoreRecord, tryRecord, type Records } from './records.ts';
+import { forgetRivals, readRecords, restoreRecord, tryRecord, type Records } from './records.ts';
 import { readStart, runPattern, runsIn, type RunStart } from './runs.ts';
 
 interface Successor {
@@ -16,8 +18,8 @@ interface Successor {
 }
 
 export class WriteGuard {
-  /** The database could not store the refusal of the last review. */
-  owesRefusal = false;
+  /** The database could not store the result of the last review. */
+  owesRecord = false;
   readonly #target: Target;
   readonly #permit: WritePermit | undefined;
   #isActive = false;
@@ -47,18 +49,25 @@ export class WriteGuard {
   async onOwner(cluster: RawCluster, { all }: Records): Promise<void> {
     this.start();
     if (this.#permit !== undefined) this.#permit.isContested = false;
-    for (const { name, refusal } of all)
-      if (refusal && name !== this.#target.name) await tryRecord(cluster, { name, refusal: null });
+    const others = all.filter(({ name }) => name !== this.#target.name);
+    await forgetRivals(cluster, others);
   }
 
   /** After an attempt to write to the series has failed with `error`. Resolves to a refusal that it has just recorded. */
-  async review(cluster: RawCluster, { all, facts, isDrill }: Records, error: unknown): Promise<NotOwner | undefined> {
-    this.owesRefusal = false;
+  async review(
+    cluster: RawCluster,
+    monitor: Pick<Monitor, 'report'>,
+    { all, facts, isDrill, isKept }: Records,
+    error: unknown,
+  ): Promise<NotOwner | undefined> {
+    this.owesRecord = false;
     if (!this.#isActive || !(error instanceof TargetBusy || error instanceof NotOwner)) return undefined;
     const { name, path } = this.#target;
     const own = all.filter((each) => each.name === name);
-    const isOwnLock = error instanceof TargetBusy && error.holders.length === 1 && error.holders[0] === own[0]?.lease;
-    if (!isOwnLock) this.#permit?.contest();
+    const isOwnLock = error instanceof TargetBusy && (await this.#areOwn(error.holders, own[0]?.lease));
+    const contests = !isOwnLock && this.#permit !== undefined && isKept && !isDrill;
+    if (!isOwnLock) this.#permit?.revoke();
+    if (contests && !own[0]?.contest) await monitor.report({ contest: {} });
     if (refusalIn(own) !== undefined) return undefined;
     // The application can write before the first run. Without a position, only `checkOwner` can tell that it is displaced.
     const hadLock = !isDrill && own[0]?.lease !== undefined && (isOwnLock || error instanceof NotOwner);
@@ -68,16 +77,27 @@ export class WriteGuard {
     if (isOwnLock && successor !== null && (await this.#mayOwn(cluster))) successor = null;
     if (this.#permit !== undefined && isOwnLock && successor === null) this.#permit.isContested = false;
     // The series was never this database's, or an operator has decided that it belongs to another one.
-    if (successor === null ? error instanceof NotOwner : successor.start?.isHandover === true) this.stop();
-    if (successor === null || !this.#isActive) return undefined;
+    const isForeign = successor === null ? error instanceof NotOwner : successor.start?.isHandover === true;
+    if ((contests || own[0]?.contest) && (isForeign || (isOwnLock && successor === null)))
+      this.owesRecord = !(await tryRecord(cluster, { name, contest: null }));
+    if (isForeign && !this.owesRecord) this.stop();
+    if (successor === null || isForeign || !this.#isActive) return undefined;
     this.#permit?.revoke();
     const message =
       `This database refuses writes, because a database on ${successor.start?.host ?? 'another machine'} has taken ` +
       `${path.slice(-500)} over, in run ${parseInt(successor.run)}. Stop this application, or start it in an empty directory. ` +
       'To go on with this database instead, stop the other one and run dtp backup with --take-over.';
     const isRecorded = await tryRecord(cluster, { name, refusal: { epoch: successor.epoch, message } });
-    this.owesRefusal = !isRecorded;
+    this.owesRecord = !isRecorded;
     return isRecorded ? new NotOwner('other', message) : undefined;
+  }
+
+  /** A sibling records its lease only after it has checked the series. */
+  async #areOwn(holders: readonly string[], recorded: string | undefined): Promise<boolean> {
+    const { options } = this.#target;
+    for (const id of holders)
+      if (id !== recorded && !(await (options.isSibling ?? isSibling)(id, options))) return false;
+    return holders.length > 0;
   }
 
   async #mayOwn(cluster: RawCluster): Promise<boolean> {

@@ -92,6 +92,8 @@ export interface BackupRecord {
   };
   /** The ID of the lease with which a process of this database has last written to the series. */
   readonly lease?: string;
+  /** Another database has had the lock, so writes wait. Null or a new run ends that. The node adds the user. */
+  readonly contest?: { readonly user?: string | null } | null;
   /** Another database has taken the series over from the run with this epoch. Null withdraws it. */
   readonly refusal?: { readonly epoch: number; readonly message: string; readonly user?: string | null } | null;
 }

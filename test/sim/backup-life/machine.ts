@@ -33,6 +33,8 @@ export class Machine {
   readonly name: string;
   readonly host: Host;
   readonly messages: string[] = [];
+  /** The leases that any of its processes has claimed. */
+  readonly claims = new Set<string>();
   /** Of the operating system. `boot` starts only the application. */
   bootId: string;
   db: Database;
@@ -94,6 +96,7 @@ export class Machine {
   jobOf(name: string, prefix = 'shop/', signal?: AbortSignal): Job {
     const [runtime, { store }] = [this.#runtime, this.#site];
     const lockWriter: TargetOptions['lockWriter'] = async (which, id) => {
+      if (which === 'new') this.claims.add(id);
       if (which === 'new') this.#leases.set(id, runtime);
       else if (!this.#leases.has(id) || this.#leases.get(id) === runtime) return null;
       return async (isEntryGone) => void (isEntryGone ? this.#leases.delete(id) : this.#leases.set(id, null));
@@ -107,6 +110,7 @@ export class Machine {
       uptime,
       clockNotes,
       lockWriter,
+      isSibling: async (id: string) => this.claims.has(id),
       encryption: () => undefined,
     };
     return {

@@ -95,6 +95,7 @@ export class Process {
     const locks = locksOf.get(this.#machine) ?? new Map<string, Process>();
     locksOf.set(this.#machine, locks);
     const lockWriter = async (which, id) => {
+      if (which === 'new') this.#machine.claims.add(id);
       if (which === 'new') locks.set(id, this);
       return which === 'new' || locks.get(id)?.isUp === false ? async () => {} : null;
     };
@@ -106,6 +107,10 @@ export class Process {
     const timing = this.#router.environment;
     const options = { signal: this.#ended.signal, unencrypted: true, timing, lockWriter, encryption: () => undefined };
     const remote = { bucket: this.#site.store.bucketFor(this.name, timing), prefix: 'shop/' };
-    return new Target('', remote, { ...options, ...(hasLock && { lockDirectory, dataDirectory: 'simulated' }) });
+    const isSibling = async (id) => this.#machine.claims.has(id);
+    return new Target('', remote, {
+      ...options,
+      ...(hasLock && { lockDirectory, isSibling, dataDirectory: 'simulated' }),
+    });
   }
 }

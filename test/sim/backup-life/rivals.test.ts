@@ -1,5 +1,8 @@
 /** What an owner does between the first sign of a rival and the stored refusal, in virtual time. */
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { retireContinuous } from '../../../client/backup/stream/continuous.ts';
+import { takeOver } from '../../../client/backup/stream/handover.ts';
+import { queue } from '../../../client/index.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { LastBackup } from '../../../node/backup/last-backup.ts';
 import { useVirtualTime, type Machine } from './machine.ts';
@@ -23,15 +26,17 @@ async function until({ world }: Scene, isReached: () => boolean): Promise<void> 
 }
 
 /** A new machine gets the lock, and its restore hangs. */
-async function startRival(scene: Scene): Promise<void> {
+async function startRival(scene: Scene): Promise<Machine> {
   let isRestoring = false;
   scene.store.delayMs = ({ machine, key }) => {
     if (machine !== 'rival' || !key.endsWith('.blocks')) return 0;
     isRestoring = true;
     return Infinity;
   };
-  (await scene.boot('rival')).open().catch(() => {});
+  const rival = await scene.boot('rival');
+  rival.open().catch(() => {});
   await until(scene, () => isRestoring);
+  return rival;
 }
 
 async function join(scene: Scene, machine: Machine): Promise<Process> {
@@ -58,18 +63,101 @@ async function pauseBeforeRun(scene: Scene, machine: Machine, pauseMs: number): 
   return join(scene, machine);
 }
 
-it('an owner that has opened during an outage stops when it finds a rival restoring', async () => {
+/** A process of the owner has opened during an outage, and has just found a rival restoring. */
+async function contested() {
   const scene = await production();
-  const { world, store, owner, settle } = scene;
+  const { store, owner, settle } = scene;
   await owner.close();
-  store.downFor.add('owner');
-  await settle((await owner.boot()).open());
+  const writer = await Process.start(scene, await owner.boot());
+  store.downFor.add(writer.name);
+  await settle(writer.open());
+  const rival = await startRival(scene);
+  store.downFor.clear();
+  await until(scene, () => owner.messages.join().includes('Another process has the lock'));
+  return { ...scene, writer, rival };
+}
+
+/** Saves the wait for the expiry of its lease. */
+function giveUp({ store: { disk } }: Scene, rival: Machine): void {
+  rival.host.crash();
+  for (const id of rival.claims) disk.files.delete(`shop/.owner/${id}`);
+}
+
+it('an owner stops as soon as it finds a rival restoring, and goes on if that one gives up', async () => {
+  const scene = await contested();
+  expect(await write(scene, scene.owner)).toBe('unavailable');
+  giveUp(scene, scene.rival);
+  expect(await write(scene, scene.owner, 4_000)).toBe('acknowledged');
+});
+
+it('handles without a backup write nothing after the process that found the rival has gone', async () => {
+  const scene = await contested();
+  const { world, owner, writer } = scene;
+  await world.runFor(600);
+  writer.kill();
+  expect(await write(scene, owner, 8_000)).toBe('unavailable');
+});
+
+it.each<[string, (owner: Machine) => Promise<void>]>([
+  ['opened with its backup', (owner) => owner.open()],
+  ['retired', ({ raw }) => retireContinuous(raw)],
+  ['handed the series', ({ job }) => takeOver(job)],
+  ['given another target', (owner) => Object.assign(owner, { job: owner.jobOf('owner', 'other/') }).open()],
+])('a directory remembers a rival until it is %s', async (_how, end) => {
+  const scene = await contested();
+  const { store, owner, writer, rival, settle } = scene;
+  writer.kill();
+  owner.host.crash();
+  giveUp(scene, rival);
+  store.delayMs = () => 0;
+  expect(await write(scene, await owner.boot())).toBe('unavailable');
+  await settle(end(owner));
+  expect(await write(scene, owner)).toBe('acknowledged');
+});
+
+it('a standby that finds a rival does not use up the permit of its writer', async () => {
+  const scene = await production();
+  const { world, store, owner } = scene;
+  store.downFor.add((await join(scene, owner)).name);
+  await world.runFor(1_500);
+  await owner.stop();
   await startRival(scene);
   store.downFor.clear();
+  owner.messages.length = 0;
   await until(scene, () => owner.messages.join().includes('Another process has the lock'));
   await world.runFor(600);
   expect(await write(scene, owner)).toBe('unavailable');
 });
+
+it.each(['has the lock', 'has a run'])(
+  'an empty database is restored after it has found a rival that %s',
+  async (how) => {
+    const scene = await production();
+    const { world, store, boot, settle } = scene;
+    await scene.owner.close();
+    store.disk.files.clear();
+    const [empty, rival] = [await boot('empty'), await boot('rival')];
+    await settle(empty.open());
+    store.downFor.add('empty');
+    if (how === 'has the lock')
+      store.delayMs = ({ machine, method, key }) =>
+        machine === 'rival' && method === 'PUT' && key.includes('/runs/') && !key.includes('heartbeat') ? Infinity : 0;
+    const opening = rival.open();
+    await world.runFor(65_000);
+    store.downFor.clear();
+    await world.runFor(3_000);
+    expect(await write(scene, empty)).toBe(how === 'has a run' ? 'backup-refused' : 'unavailable');
+    empty.host.crash();
+    store.delayMs = () => 0;
+    await settle(opening.then(() => rival.db.set('a', 'rival')));
+    // Pausing it takes a commit.
+    await settle(rival.db.enqueue(queue('mails'), 1));
+    await rival.close();
+    await settle((await empty.boot()).open({ pauseWork: true }));
+    expect(await settle(empty.db.get('a'))).toBe('rival');
+    expect(await write(scene, empty)).toBe('acknowledged');
+  },
+);
 
 it('a standby does not bring back the permit that the writer has revoked', async () => {
   const scene = await production();

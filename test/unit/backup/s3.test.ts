@@ -4,7 +4,7 @@ import path from 'node:path';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { addressOf, parseS3Url, urlOf } from '../../../client/backup/s3/address.ts';
 import { Bucket } from '../../../client/backup/s3/bucket.ts';
-import { lockWriter } from '../../../client/backup/s3/local-writers.ts';
+import { isSibling, lockWriter } from '../../../client/backup/s3/local-writers.ts';
 import { Pace } from '../../../client/backup/s3/pace.ts';
 import { Route } from '../../../client/backup/s3/route.ts';
 import { lockDirectory } from '../../../node/runtime/directory-lock.ts';
@@ -117,6 +117,8 @@ it('a writer counts as dead only if it has left its own directory unlocked', asy
   fs.cpSync(dataDirectory, copy, { recursive: true });
   for (const id of ['a', 'unknown']) expect(await lockWriter('dead', id, options)).toBeNull();
   expect(await lockWriter('dead', 'a', { ...options, dataDirectory: copy })).toBeNull();
+  expect([await isSibling('a', options), await isSibling('unknown', options)]).toEqual([true, false]);
+  expect(await isSibling('a', { ...options, dataDirectory: copy })).toBe(false);
   await (await options.lockDirectory.mock.results[0].value).release();
   for (const isEntryGone of [false, true]) await (await lockWriter('dead', 'a', options))(isEntryGone);
   expect(fs.readdirSync(dataDirectory)).toEqual([]);

@@ -41,6 +41,7 @@ it.each([true, false])('another process withdraws the permit only if it is the w
 
 it.each([
   ['unavailable', { report: { ...report, permit: { forMs: 0, untilMs: 0 } } }],
+  ['unavailable', { contest: { user: 'bob' } }],
   ['backup-refused', { refusal: { epoch: 9, message: 'stop', user: 'bob' } }],
 ])('a user who may only back up makes all writes fail with %s, until an administrator ends that', (code, fields) =>
   inCluster(
