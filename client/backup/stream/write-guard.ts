@@ -2,6 +2,7 @@
 import { refusalIn } from '../../wire/messages/backup-records.ts';
 import type { RawCluster } from '../cluster.ts';
 import { TargetBusy } from '../fault.ts';
+import { streamLease } from '../s3/lease.ts';
 import { isSibling } from '../s3/local-writers.ts';
 import type { Target } from '../target.ts';
 import type { Monitor } from './monitor.ts';
@@ -64,10 +65,16 @@ export class WriteGuard {
     if (!this.#isActive || !(error instanceof TargetBusy || error instanceof NotOwner)) return undefined;
     const { name, path } = this.#target;
     const own = all.filter((each) => each.name === name);
-    const isOwnLock = error instanceof TargetBusy && (await this.#areOwn(error.holders, own[0]?.lease));
+    const holders = error instanceof TargetBusy ? error.holders : [];
+    const unknown = await this.#unknownAmong(holders, own[0]?.lease);
+    const isOwnLock = holders.length > 0 && unknown.length === 0;
     const contests = !isOwnLock && this.#permit !== undefined && isKept && !isDrill;
     if (!isOwnLock) this.#permit?.revoke();
-    if (contests && !own[0]?.contest) await monitor.report({ contest: {} });
+    if (contests && !own[0]?.contest) {
+      // The first report stops the writes without waiting for the store.
+      const [, areGone] = unknown.length > 0 ? await Promise.all([monitor.report(), this.#areGone(unknown)]) : [];
+      if (areGone !== true) await monitor.report({ contest: {} });
+    }
     if (refusalIn(own) !== undefined) return undefined;
     // The application can write before the first run. Without a position, only `checkOwner` can tell that it is displaced.
     const hadLock = !isDrill && own[0]?.lease !== undefined && (isOwnLock || error instanceof NotOwner);
@@ -93,11 +100,21 @@ export class WriteGuard {
   }
 
   /** A sibling records its lease only after it has checked the series. */
-  async #areOwn(holders: readonly string[], recorded: string | undefined): Promise<boolean> {
+  async #unknownAmong(holders: readonly string[], recorded: string | undefined): Promise<string[]> {
     const { options } = this.#target;
+    const unknown: string[] = [];
     for (const id of holders)
-      if (id !== recorded && !(await (options.isSibling ?? isSibling)(id, options))) return false;
-    return holders.length > 0;
+      if (id !== recorded && !(await (options.isSibling ?? isSibling)(id, options))) unknown.push(id);
+    return unknown;
+  }
+
+  /** A sibling that has released its lease since the listing has no local lock either. False if the store fails. */
+  #areGone(leases: readonly string[]): Promise<boolean> {
+    const folder = this.#target.stored.folder(streamLease.folder);
+    return Promise.all(leases.map((id) => folder.read(id))).then(
+      (entries) => entries.every((entry) => entry === null),
+      () => false,
+    );
   }
 
   async #mayOwn(cluster: RawCluster): Promise<boolean> {

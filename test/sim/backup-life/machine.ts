@@ -33,7 +33,7 @@ export class Machine {
   readonly name: string;
   readonly host: Host;
   readonly messages: string[] = [];
-  /** The leases that any of its processes has claimed. */
+  /** The leases that any of its processes has claimed. A `Process` removes those that it has deleted from the store. */
   readonly claims = new Set<string>();
   /** Of the operating system. `boot` starts only the application. */
   bootId: string;

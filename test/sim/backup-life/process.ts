@@ -97,7 +97,8 @@ export class Process {
     const lockWriter = async (which, id) => {
       if (which === 'new') this.#machine.claims.add(id);
       if (which === 'new') locks.set(id, this);
-      return which === 'new' || locks.get(id)?.isUp === false ? async () => {} : null;
+      const unlock = async (isEntryGone) => void (isEntryGone && this.#machine.claims.delete(id));
+      return which === 'new' || locks.get(id)?.isUp === false ? unlock : null;
     };
     const lockDirectory = async (path) => {
       if (locks.get(path)?.isUp) throw Object.assign(new Error('locked'), { name: 'DirectoryLocked' });

@@ -1,5 +1,6 @@
 /** What an owner does between the first sign of a rival and the stored refusal, in virtual time. */
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { Lease } from '../../../client/backup/s3/lease.ts';
 import { retireContinuous } from '../../../client/backup/stream/continuous.ts';
 import { takeOver } from '../../../client/backup/stream/handover.ts';
 import { queue } from '../../../client/index.ts';
@@ -242,4 +243,35 @@ it('no write waits while two standbys compete for the lock', async () => {
   for (let count = 0; count < 60; count++, await world.runFor(200))
     expect(await write(scene, owner, 100)).toBe('acknowledged');
   expect(standbys.some(({ isWriter }) => isWriter)).toBe(true);
+});
+
+it('a directory does not remember a sibling that has released its lease during a listing', async () => {
+  const scene = await production();
+  const { world, store, owner } = scene;
+  const [first, last] = [await join(scene, owner), await join(scene, owner)];
+  let hasClaimed = false;
+  store.delayMs = ({ method, key }) => {
+    if (method !== 'PUT' || !key.endsWith('/holder')) return 0;
+    hasClaimed = true;
+    return Infinity;
+  };
+  store.downFor.add(last.name);
+  await owner.stop();
+  await until(scene, () => hasClaimed);
+  const { take } = Lease.prototype;
+  let answer: (() => void) | undefined;
+  const spy = vi.spyOn(Lease.prototype, 'take').mockImplementationOnce(async function (waits) {
+    const isTaken = await take.call(this, waits);
+    await new Promise<void>((resolve) => (answer = resolve));
+    return isTaken;
+  });
+  onTestFinished(() => spy.mockRestore());
+  store.downFor.clear();
+  await until(scene, () => answer !== undefined);
+  await first.close();
+  answer();
+  await world.runFor(300);
+  await last.close();
+  owner.host.crash();
+  expect(await write(scene, await owner.boot())).toBe('acknowledged');
 });
