@@ -45,11 +45,15 @@ async function recover(): Promise<void> {
 async function tamper(bounds: readonly Buffer[], change: (key: Buffer, row: Buffer) => Buffer | null): Promise<void> {
   await cluster.node('n3').stop();
   const table = open<Buffer, Buffer>({ path: file('data/n3/data'), encoding: 'binary', keyEncoding: 'binary' });
+  let count = 0;
   for (const { key, value } of [...table.getRange({ start: bounds[0], end: bounds[1] })]) {
     const changed = change(Buffer.from(key), Buffer.from(value));
-    if (changed !== null) await table.put(key, changed);
+    if (changed === null) continue;
+    await table.put(key, changed);
+    count++;
   }
   await table.close();
+  expect(count, 'changed rows').toBeGreaterThan(0);
 }
 
 const flipped = (row: Uint8Array): Buffer => Buffer.from(row.with(-1, row.at(-1)! ^ 1));

@@ -174,6 +174,8 @@ export class AbsenceCheck {
     return new ScanGuard(bounds, (from, to) => {
       if (leaf !== null) return this.#verifyGap(partition, leaf, from, to);
       for (let each = 0; each < digests.leavesPerPartition; each++) {
+        // A gap in a sparse partition spans thousands of leaves, which have no row to hide.
+        if (digests.isLeafEmpty(partition, each)) continue;
         const [first, end] = digests.slotsOf(each).map((slot) => dataFrom(partition, slot).toString('latin1'));
         if ((first as string) <= to && from <= (end as string)) this.#verifyGap(partition, each, from, to);
       }

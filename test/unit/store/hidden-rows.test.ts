@@ -1,7 +1,7 @@
 /** A row that is hidden by a damaged key is never treated as absent. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { familyOf } from '../../../client/wire/placement/families.ts';
 import { RealDisk } from '../../../node/runtime/real-disk.ts';
@@ -67,6 +67,19 @@ describe.each([
     expect([store.head(keyOf(77)), store.syncState.damaged.size]).toEqual([undefined, 0]);
     expect(store.tree.root(partition)).toEqual(reopened({ isLost: false }).tree.root(partition));
   });
+});
+
+it('scans of sparse partitions open few cursors around a damaged row, and report only its partition', () => {
+  const [key, options] = [encodeKey('only'), { digestDepth: 3 }];
+  const opened = openStore(undefined, options);
+  opened.store.install(partitionOf(key), key, 10, toValue('value'));
+  const disk = closeStore(opened);
+  disk.table.set(dataKey(partitionOf(key), slotOf(key), key).toString('latin1'), Buffer.from('rotten'));
+  const { store } = openStore(disk, options);
+  const range = vi.spyOn(store.versions.table, 'range');
+  for (let partition = 0; partition < partitions; partition++) expect([...store.rows(partition, null)]).toEqual([]);
+  expect([...store.syncState.damaged.keys()]).toEqual([partitionOf(key)]);
+  expect(range.mock.calls.length).toBeLessThan(10 * partitions);
 });
 
 describe('a bit that flips in a key of an LMDB file', () => {
