@@ -240,14 +240,20 @@ class Planner {
     const { groups, mayCompromise } = this.#situation;
     const planned = groupsIn(view.change?.to ?? view);
     const isStuck = (id: string, partition: number): boolean => this.#situation.receiverFault(id, partition) !== null;
+    const joining = view.members.filter(({ state }) => state === 'joining').map(({ id }) => id);
+    const evacuating = view.members.filter(({ out }) => out === 'evacuating').map(({ id }) => id);
+    const hasLostReplica = (partition: number): boolean => evacuating.some((id) => groups[partition]?.includes(id));
+    // A member that is down is later evacuated as a whole. A joining one never is, so a lost replica must not wait for it.
+    const mayBypass = (id: string, partition: number): boolean =>
+      this.#isAble(id) || (joining.includes(id) && hasLostReplica(partition));
     const needsStandIn = (id: string, partition: number): boolean => {
       if (!mayCompromise || returning.includes(id)) return false;
-      // A member that is down is evacuated as a whole, when its time has come.
-      if (planned[partition]?.includes(id)) return isLasting && this.#isAble(id) && isStuck(id, partition);
+      if (planned[partition]?.includes(id)) return isLasting && mayBypass(id, partition) && isStuck(id, partition);
       return isStuck(id, partition) || (this.#roomOf(id) < 1 && !groups[partition]?.includes(id));
     };
     const mayWait = mayCompromise && this.#ableIn(view, home).length >= home.replicationFactor;
-    return withStandIns(view, home, { roomOf: (id) => this.#roomOf(id), isStuck, isLasting, needsStandIn, mayWait });
+    const roomOf = (id: string): number => this.#roomOf(id);
+    return withStandIns(view, home, { roomOf, isStuck, isLasting, needsStandIn, hasLostReplica, mayWait });
   }
 
   #ableIn(view: FullView, home: Goal): string[] {

@@ -5,9 +5,10 @@ import { planFor } from '../../client/admin/change-plan.ts';
 import { replicasByNode } from '../../client/admin/goal.ts';
 import { decodeView, encodeView } from '../../client/wire/placement/full-view-codec.ts';
 import { fullViewOf, groupsIn, listOf, mustMakeRoom, type FullView } from '../../client/wire/placement/full-view.ts';
+import { successorBy } from '../../client/wire/placement/proposal.ts';
 import { homeOf } from '../../client/wire/placement/stand-ins.ts';
 import type { MemberState } from '../../node/healing/member-state.ts';
-import { gainsOf, nextStep, replanned } from '../../node/healing/next-step.ts';
+import { gainsOf, improved, nextStep, replanned } from '../../node/healing/next-step.ts';
 import { Situation } from '../../node/healing/situation.ts';
 import { chainOf } from '../../node/membership/chain.ts';
 import { nextView } from '../../node/moves/next-view.ts';
@@ -146,6 +147,49 @@ describe('an evacuation', () => {
     const { nodes, shape } = planFor(begun, { drain: ['n6'] });
     expect(nodes.filter(({ after }) => after === 0).map(({ id }) => id)).toEqual(['n2', 'n6']);
     expect(shape.members.map(({ id }) => id)).toContain('n2');
+  });
+});
+
+describe.each([
+  ['without zones', undefined],
+  ['in the zone of a member that is alone there', ['a', 'a', 'b', 'b', 'c', 'c']],
+])('a joining node %s', (_, zones) => {
+  function joining(): FullView {
+    const plain = cluster(5, 3, 16);
+    const changed = (view, request) => successorBy(view, planFor(view, request).proposal);
+    const placed = zones && { zones: Object.fromEntries(plain.members.map(({ id }, at) => [id, zones[at]])) };
+    const before = placed ? finish(changed(plain, placed), []) : plain;
+    return changed(before, { join: [{ id: 'n6', url: 'ws://n6:1', ...(zones && { zone: zones[5] }) }] });
+  }
+  const replan = (view: FullView, lost: string[], cuts: string[] = []) =>
+    replanned(
+      situationOf(view, lost, () => ({}), cuts),
+      new Set(),
+    );
+
+  it.each(['n1', 'n2', 'n3', 'n4', 'n5'])('does not block the evacuation of %s, and gets its share later', (id) => {
+    const [view, absent] = [joining(), [id, 'n6']];
+    const begun = step(view, absent).next!;
+    const healed = finish(replan(begun, absent) ?? begun, absent);
+    expect(groupsIn(healed).flat()).not.toContain(id);
+    expect(
+      improved(
+        situationOf(healed, absent, () => ({})),
+        new Set(),
+      ),
+    ).toBeNull();
+    const returned = finish(step(finish(healed, [id]), [], { back: [id] }).next!, []);
+    expect(groupsIn(returned)).toEqual(groupsIn(view.change!.to));
+  });
+
+  it('is bypassed for lost replicas if it cannot reach its sources', () => {
+    const begun = step(joining(), ['n5']).next!;
+    const next = replan(begun, ['n5'], ['n1-n6', 'n2-n6', 'n3-n6', 'n4-n6']) ?? begun;
+    expect(groupsIn(finish(next, ['n5', 'n6'])).flat()).not.toContain('n5');
+  });
+
+  it('keeps its planned share while it is down and no replica is lost', () => {
+    expect(replan(joining(), ['n6'])).toBeNull();
   });
 });
 

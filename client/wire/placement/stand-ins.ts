@@ -31,6 +31,8 @@ export interface Receivers {
   readonly isLasting: boolean;
   /** Whether a member that is not out needs a stand-in for this partition. */
   readonly needsStandIn: (id: string, partition: number) => boolean;
+  /** Whether the partition's current group has a member that is being evacuated. */
+  readonly hasLostReplica: (partition: number) => boolean;
   /** A partition for which no member has room keeps its plan, instead of failing the whole goal. */
   readonly mayWait: boolean;
 }
@@ -40,6 +42,7 @@ const unhindered: Receivers = {
   isStuck: () => false,
   isLasting: true,
   needsStandIn: () => false,
+  hasLostReplica: () => false,
   mayWait: false,
 };
 
@@ -92,12 +95,13 @@ class StandIns {
     return isHome ? home : { ...home, replicas: listOf(home.members, groups) };
   }
 
-  /** No replica is lost here, so the group must stay as well separated as the operator planned. */
+  /** Unless a replica is lost, the group must stay as well separated as the operator planned. */
   #bypass(id: string, group: string[], partition: number): void {
     const rest = group.filter((each) => each !== id);
     const standIn = this.#bestFor(rest, partition, id);
     if (standIn === undefined || this.#receivers.isStuck(standIn, partition)) return;
-    if (this.#spread.overlapOf([...rest, standIn]) > this.#spread.overlapOf(group)) return;
+    const isLessSeparated = this.#spread.overlapOf([...rest, standIn]) > this.#spread.overlapOf(group);
+    if (isLessSeparated && !this.#receivers.hasLostReplica(partition)) return;
     group.splice(0, group.length, ...rest, standIn);
     this.#assign(standIn, partition);
   }
