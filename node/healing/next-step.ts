@@ -240,12 +240,11 @@ class Planner {
     const { groups, mayCompromise } = this.#situation;
     const planned = groupsIn(view.change?.to ?? view);
     const isStuck = (id: string, partition: number): boolean => this.#situation.receiverFault(id, partition) !== null;
-    const joining = view.members.filter(({ state }) => state === 'joining').map(({ id }) => id);
-    const evacuating = view.members.filter(({ out }) => out === 'evacuating').map(({ id }) => id);
-    const hasLostReplica = (partition: number): boolean => evacuating.some((id) => groups[partition]?.includes(id));
-    // A member that is down is later evacuated as a whole. A joining one never is, so a lost replica must not wait for it.
-    const mayBypass = (id: string, partition: number): boolean =>
-      this.#isAble(id) || (joining.includes(id) && hasLostReplica(partition));
+    const evacuating = view.members.filter(({ out }) => out === 'evacuating');
+    const reduced = new Set(evacuating.flatMap(({ id }) => this.#situation.partitionsOf(id)));
+    const hasLostReplica = (partition: number): boolean => reduced.has(partition);
+    // A member that is down is later evacuated as a whole, unless it is joining or in maintenance. A lost replica cannot wait.
+    const mayBypass = (id: string, partition: number): boolean => this.#isAble(id) || hasLostReplica(partition);
     const needsStandIn = (id: string, partition: number): boolean => {
       if (!mayCompromise || returning.includes(id)) return false;
       if (planned[partition]?.includes(id)) return isLasting && mayBypass(id, partition) && isStuck(id, partition);

@@ -188,6 +188,31 @@ describe.each([
     expect(groupsIn(finish(next, ['n5', 'n6'])).flat()).not.toContain('n5');
   });
 
+  it('is bypassed for lost replicas if it has started, and is down without being evacuated', () => {
+    const view = joining();
+    const members = view.members.map((member) => ({ ...member, state: 'in' as const, disk: member.id }));
+    const begun = step({ ...view, members }, ['n5']).next!;
+    expect(groupsIn(finish(replan(begun, ['n5', 'n6']) ?? begun, ['n5', 'n6'])).flat()).not.toContain('n5');
+  });
+
+  it('does not block the replacement of a stand-in that is stuck after its switch', () => {
+    const absent = ['n5', 'n6'];
+    const advance = (view: FullView) => nextView(view, reports(view, absent), 1);
+    let replaced = 0;
+    for (let view = replan(step(joining(), absent).next!, absent); view !== null; view = advance(view)) {
+      const move = view.moves.find(({ removed, isSettled }) => removed === 'n5' && !isSettled);
+      if (move === undefined) continue;
+      const { partition, added } = move;
+      const cut = [added, groupsIn(view)[partition].find((id) => id !== added)].sort().join('-');
+      const resyncing = (id: string) => ({ outOfSync: new Set(id === added ? [partition] : []) });
+      const situation = situationOf(view, absent, resyncing, [cut]);
+      const { change } = replanned(situation, new Set()) ?? view;
+      expect(situation.obstacleTo(groupsIn(change!.to)[partition], partition)).toBeNull();
+      replaced++;
+    }
+    expect(replaced).toBeGreaterThan(1);
+  });
+
   it('keeps its planned share while it is down and no replica is lost', () => {
     expect(replan(joining(), ['n6'])).toBeNull();
   });

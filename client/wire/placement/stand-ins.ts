@@ -31,7 +31,7 @@ export interface Receivers {
   readonly isLasting: boolean;
   /** Whether a member that is not out needs a stand-in for this partition. */
   readonly needsStandIn: (id: string, partition: number) => boolean;
-  /** Whether the partition's current group has a member that is being evacuated. */
+  /** Whether a member that is being evacuated has the partition, or its replacement has not settled. */
   readonly hasLostReplica: (partition: number) => boolean;
   /** A partition for which no member has room keeps its plan, instead of failing the whole goal. */
   readonly mayWait: boolean;
@@ -95,12 +95,17 @@ class StandIns {
     return isHome ? home : { ...home, replicas: listOf(home.members, groups) };
   }
 
-  /** Unless a replica is lost, the group must stay as well separated as the operator planned. */
+  /** Unless a replica is lost, the group must stay as well separated as the operator planned, or as an earlier bypass left it. */
   #bypass(id: string, group: string[], partition: number): void {
     const rest = group.filter((each) => each !== id);
     const standIn = this.#bestFor(rest, partition, id);
     if (standIn === undefined || this.#receivers.isStuck(standIn, partition)) return;
-    const isLessSeparated = this.#spread.overlapOf([...rest, standIn]) > this.#spread.overlapOf(group);
+    const planned = this.#planned[partition] as Ids;
+    const accepted = Math.max(
+      this.#spread.overlapOf(group),
+      planned.includes(id) ? 0 : this.#spread.overlapOf(planned),
+    );
+    const isLessSeparated = this.#spread.overlapOf([...rest, standIn]) > accepted;
     if (isLessSeparated && !this.#receivers.hasLostReplica(partition)) return;
     group.splice(0, group.length, ...rest, standIn);
     this.#assign(standIn, partition);
