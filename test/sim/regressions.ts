@@ -34,4 +34,5 @@ export const regressions: readonly Regression[] = [
   { seed: 351980200, story: 'After a restart, the bound on the versions of a leaf left out the row of the view.' },
   { seed: 351980225, story: 'Prepares that had waited for a checkpoint read their cold rows in one turn.' },
   { seed: 5, workload: 'sagas', story: 'An abort listed the leases with the default timeout instead of that of its transaction.' },
+  { seed: 991889017, story: 'An evacuation waited for a joining node that was lost before its first report.' },
 ];
