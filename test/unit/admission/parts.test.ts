@@ -56,6 +56,20 @@ describe('a delay window', () => {
     expect(window.admits(4_000, 10_000)).toBe(opens);
   });
 
+  it.each([true, false])('takes a step in latency for no congestion (advanced just before: %s)', (isAdvanced) => {
+    const window = new DelayWindow(100);
+    for (let nowMs = 0; nowMs <= 2_000; nowMs += 10) {
+      window.advance(nowMs, false);
+      window.leave(window.enter(20_000, nowMs), 5);
+    }
+    const [quick, late] = [window.enter(20_000, 2_000), window.enter(20_000, 2_000)];
+    window.leave(quick, 5);
+    window.enter(20_000, 2_010);
+    if (isAdvanced) window.advance(2_150, false);
+    window.leave(late, 150);
+    expect(window.isCongested).toBe(false);
+  });
+
   it.each([5_000, 600_000])('keeps its limit if a pause of %i ms is taken off its clock afterwards', (pauseMs) => {
     const limitAfter = (ms) => {
       const window = new DelayWindow(100);
