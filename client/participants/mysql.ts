@@ -8,9 +8,11 @@ import { messageOf } from '../wire/message-of.ts';
 import { isMarkedForRollback, joinedMysql, notInThisState, type JoinedMysql } from './mysql/client.ts';
 import { checkFlushes, Semisync } from './mysql/durability.ts';
 import { EngineCheck } from './mysql/engines.ts';
+import { LockTurns } from './mysql/lock-turns.ts';
 import { ReservePool } from './mysql/pool.ts';
 import { inertText } from './mysql/reads.ts';
 import { SchemaChanges } from './mysql/schema-changes.ts';
+import { lockIdleSeconds, type LockSession } from './mysql/table-locks.ts';
 import { Risks } from './risks.ts';
 import {
   identityPrefix,
@@ -68,17 +70,21 @@ class MysqlDriver implements SqlDriver<JoinedMysql> {
   readonly risks: Risks;
   readonly semisync: Semisync;
   readonly engines: EngineCheck;
+  readonly lockTurns = new LockTurns(() => this.#connectForLocks());
   /** With its database once it is known, so that a later USE does not matter. */
   table: string;
   /** A strict participant checks once after each set-up that recovery can wait for MariaDB's schema changes. */
   isSchemaCheckDue = false;
   readonly #pool: Pool;
   readonly #reserve: ReservePool;
+  /** Recovery may occupy the other reserve while it asks for this one. */
+  readonly #lockReserve: ReservePool;
   readonly #watch: PoolWatch;
 
   constructor(pool: Pool, settings: SqlSettings) {
     this.#pool = pool;
     this.#reserve = new ReservePool(pool);
+    this.#lockReserve = new ReservePool(pool);
     this.#watch = PoolWatch.of(pool.pool ?? pool, 'getConnection', `participant "${settings.name}"`);
     this.settings = settings;
     this.risks = new Risks(settings.name, settings.strict);
@@ -96,6 +102,10 @@ class MysqlDriver implements SqlDriver<JoinedMysql> {
 
   async connectForRecovery(): Promise<MysqlConnection> {
     return new MysqlConnection(await this.spare(), this);
+  }
+
+  async #connectForLocks(): Promise<LockSession> {
+    return new MysqlConnection(await this.#watch.exempt(() => this.#lockReserve.connect()), this).asLockSession();
   }
 
   isTransient(error: unknown): boolean {
@@ -226,7 +236,25 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     const [[version = '', holder] = []] = await this.#rows(`SELECT VERSION(), IS_USED_LOCK(${literal(branch)})`);
     if (!version.includes('MariaDB')) return this.#finish(branch, decision);
     if (holder !== undefined || !(await this.prepared()).includes(branch)) return false;
-    return this.#schemaChanges.commitDetached(branch, version, () => this.#finish(branch, decision));
+    return this.#schemaChanges.commitDetached({
+      name: branch,
+      version,
+      selectMarker: this.#selectMarker(branch),
+      lockTurns: this.#driver.lockTurns,
+      commit: () => this.#finish(branch, decision),
+    });
+  }
+
+  async asLockSession(): Promise<LockSession> {
+    await this.#override({ wait_timeout: lockIdleSeconds }).catch((error: unknown) => {
+      this.destroy();
+      throw error;
+    });
+    return { rows: (sql) => this.#rows(sql), release: () => this.release(), destroy: () => this.destroy() };
+  }
+
+  #selectMarker(branch: string): string {
+    return `SELECT 1 FROM ${this.#driver.table} WHERE branch = ${literal(branch)}`;
   }
 
   async #finish(branch: string, decision: Decision): Promise<boolean> {
@@ -283,11 +311,10 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   }
 
   async hasMarker(branch: string): Promise<boolean> {
-    const select = `SELECT 1 FROM ${this.#driver.table} WHERE branch = ${literal(branch)}`;
     await this.#useMarkerSettings();
     // At READ UNCOMMITTED, the marker of a running branch would be visible.
     await this.#send('SET TRANSACTION ISOLATION LEVEL READ COMMITTED');
-    return (await this.#onMarkers(() => this.#rows(select))).length === 1;
+    return (await this.#onMarkers(() => this.#rows(this.#selectMarker(branch)))).length === 1;
   }
 
   async markersBetween(from: string, to: string): Promise<string[]> {

@@ -6,6 +6,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished,
 import { mariadbPool, SqlServers } from '../../bench/participants/sql-servers.ts';
 import { open } from '../../client/index.ts';
 import { mysql } from '../../client/participants/mysql.ts';
+import { LockTurns } from '../../client/participants/mysql/lock-turns.ts';
 import { SchemaChanges } from '../../client/participants/mysql/schema-changes.ts';
 import { Risks } from '../../client/participants/risks.ts';
 import { eventually } from '../cluster/harness.ts';
@@ -24,14 +25,14 @@ const recover = (user = 'root', strict = false) =>
   db.participants.recover(mysql(poolOf(user), { name: 'stock', strict }));
 const recovered = { open: [], failures: [], finished: { length: 1 } };
 
-function poolOf(user) {
-  const pool = mariadbPool(servers.ports, { user });
+function poolOf(user, options = {}) {
+  const pool = mariadbPool(servers.ports, { user, ...options });
   onTestFinished(() => pool.end().catch(() => {}));
   return pool;
 }
 
 /** Commits a transaction, and resolves to the connection on which its branch is still prepared. */
-async function strand() {
+async function strand(table = 'items') {
   const pool = poolOf('root');
   const participant = mysql(pool, { name: 'stock' });
   let connection;
@@ -43,7 +44,7 @@ async function strand() {
   const identity = () => participant.identity();
   const doomed = { name: 'stock', begin, identity, commit: lost, rollback: lost, pending: lost };
   const client = await open(data, { timeoutMs: 60_000 });
-  await client.transaction(async (tx) => (await tx.join(doomed)).query('INSERT INTO items (id, n) VALUES (0, 7)'));
+  await client.transaction(async (tx) => (await tx.join(doomed)).query(`INSERT INTO ${table} (id, n) VALUES (0, 7)`));
   await client.close();
   warn.mockClear();
   return connection;
@@ -185,14 +186,24 @@ it('warns if it cannot see what a change of its own user waits for', async () =>
   expect(warnings()).toEqual([expect.stringContaining('GRANT PROCESS')]);
 });
 
-function commitAs(user, commit, change = (found) => found) {
+const textRows = (target) => async (sql) =>
+  (await target.query({ sql, rowsAsArray: true, typeCast: (field) => field.string('utf8') ?? undefined }))[0];
+
+async function lockSessionOf(pool) {
+  const connection = await pool.getConnection();
+  return { rows: textRows(connection), release: () => connection.release(), destroy: () => connection.destroy() };
+}
+
+function branchOf(pool, version, commit) {
+  const lockTurns = new LockTurns(() => lockSessionOf(pool));
+  return { name: 'a', version, selectMarker: 'SELECT 1 FROM DUAL', lockTurns, commit };
+}
+
+function commitAs(user, commit, change = (found) => found, { version = '10.11.19-MariaDB', strict = false } = {}) {
   const pool = poolOf(user);
-  const query = async (sql) => change((await pool.query({ sql, rowsAsArray: true }))[0]);
-  return new SchemaChanges({ name: 'stock', strict: false }, new Risks('stock', false), query).commitDetached(
-    'a',
-    '10.11.19-MariaDB',
-    commit,
-  );
+  const query = async (sql) => change(await textRows(pool)(sql));
+  const changes = new SchemaChanges({ name: 'stock', strict }, new Risks('stock', strict), query);
+  return changes.commitDetached(branchOf(poolOf(user), version, commit));
 }
 
 it('does not take a change that has stalled for one that waits for the branch', async () => {
@@ -204,11 +215,11 @@ it('does not take a change that has stalled for one that waits for the branch', 
   expect(outcome).toContain('stays prepared');
 });
 
-it('warns if a change may have started between the last look and the commit', async () => {
+it('warns if a change of a table that it cannot see may have started during the commit', async () => {
   warn.mockClear();
-  await commitAs('root', () => rows('DO 0'));
+  await commitAs('markers', () => rows('DO 0'));
   expect(warnings()).toEqual([]);
-  await commitAs('root', () => rows('ALTER TABLE items FORCE'));
+  await commitAs('markers', () => rows('ALTER TABLE items FORCE'));
   const commit = vi.fn(lost);
   await expect(commitAs('root', commit, (found) => (commit.mock.calls.length > 0 ? lost() : found))).rejects.toThrow(
     'lost',
@@ -236,7 +247,7 @@ it.each([
   const expected = Array(Number(isRisk)).fill(expect.stringContaining('LOCK_ALTER_TABLE_COPY'));
   warn.mockClear();
   for (const changes of [usual, usual, careful])
-    expect(await changes.commitDetached('a', version, async () => warnings())).toEqual(expected);
+    expect(await changes.commitDetached(branchOf(poolOf('root'), version, async () => warnings()))).toEqual(expected);
   expect(
     await careful.requireSafe().then(
       () => [],
@@ -294,4 +305,188 @@ it('a strict participant must be able to see all changes', async () => {
   const join = (participant) => db.transaction(async (tx) => void (await tx.join(participant)));
   await expect(join(mysql(poolOf('app'), { name: 'a', strict: true }))).rejects.toThrow('GRANT PROCESS');
   await join(mysql(poolOf('root'), { name: 'b', strict: true }));
+});
+
+/** Recovers through a pool that awaits `hook(statement, otherConnections, connection)` before it sends a statement. */
+function recoverWith(hook, { user = 'root', strict = false, ...options } = {}) {
+  const pool = poolOf(user, options);
+  const connections = [];
+  pool.on('connection', (connection) => {
+    connections.push(connection);
+    const query = connection.query.bind(connection);
+    connection.query = (sql, ...others) => {
+      const rest = connections.filter((each) => each !== connection);
+      void Promise.resolve(hook(sql.sql ?? sql, rest, connection)).then(() => void query(sql, ...others));
+    };
+  });
+  return db.participants.recover(mysql(pool, { name: 'stock', strict }));
+}
+
+/** Starts a change just before XA COMMIT is sent, and lets it get as far as it can. */
+async function recoverUnder(sql, options, first = () => {}) {
+  let change;
+  const hook = async (statement, connections) => {
+    if (!statement.startsWith('XA COMMIT')) return;
+    await first(connections);
+    change = await start(sql, /^/);
+    const isBlocked = async () =>
+      (await rows("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock'")).length > 0 ||
+      /(?:TABLE|ON) items.*\n-+ TRX HAS BEEN WAITING/.test((await rows('SHOW ENGINE INNODB STATUS')).join());
+    await eventually('the change waits', isBlocked);
+  };
+  expect(await recoverWith(hook, options)).toMatchObject(recovered);
+  expect(await change.outcome).toBe('done');
+}
+
+async function strandInSecondPartition() {
+  await rows('ALTER TABLE items PARTITION BY HASH (id + 1) PARTITIONS 2');
+  await close(await strand());
+}
+
+async function createUser(name, grants, limits = '') {
+  await rows(`CREATE USER ${name}@'127.0.0.1' ${limits}`);
+  for (const grant of ['PROCESS ON *.*', 'ALL ON shop.dtp_branches', ...grants])
+    await rows(`GRANT ${grant} TO ${name}@'127.0.0.1'`);
+  return name;
+}
+
+const rebuild = 'ALTER TABLE items FORCE';
+
+it.each([
+  [rebuild, {}],
+  ['CREATE INDEX n ON items (n)', {}],
+  ["SET STATEMENT old_mode = '' FOR ALTER TABLE items MODIFY n bigint", {}],
+  [rebuild, { strict: true }],
+  [rebuild, { connectionLimit: 1 }],
+])('keeps %s from starting between its look and its commit, with %j', async (sql, options) => {
+  await strandInSecondPartition();
+  await recoverUnder(sql, options);
+  await expectIntact();
+});
+
+it('locks the tables without the PROCESS privilege', async () => {
+  await strandInSecondPartition();
+  await recoverUnder(rebuild, { user: 'app' });
+  expect(await rows('SELECT id FROM items WHERE n = 7')).toEqual([0]);
+});
+
+it('locks a table that its user may not read', async () => {
+  await strandInSecondPartition();
+  await recoverUnder(rebuild, { user: await createUser('writer', ['INSERT ON shop.items']) });
+  await expectIntact();
+});
+
+it('keeps the locks until the commit if their connection closes, as when the process dies', async () => {
+  await strandInSecondPartition();
+  await recoverUnder(rebuild, {}, (connections) => connections.forEach(({ stream }) => stream.destroy()));
+  expect(await rows('SELECT id FROM items WHERE n = 7')).toEqual([0]);
+});
+
+it('locks many tables with few statements, beside a broken view and a busy table of another engine', async () => {
+  await rows('CREATE DATABASE many');
+  onTestFinished(() => rows('DROP DATABASE many'));
+  for (let i = 0; i < 250; i++) await rows(`CREATE TABLE many.\`t-\`\`${i}\` (id int)`);
+  await rows('CREATE VIEW many.broken AS SELECT id FROM many.`t-``0`');
+  await rows('DROP TABLE many.`t-``0`');
+  await rows('CREATE TABLE many.log (id int) ENGINE = MyISAM');
+  const other = await poolOf('root').getConnection();
+  await other.query('LOCK TABLES many.log WRITE');
+  await strandInSecondPartition();
+  let statements = 0;
+  expect(await recoverWith((sql) => (statements += Number(sql.includes('LIMIT 0'))))).toMatchObject(recovered);
+  await other.query('UNLOCK TABLES');
+  expect(statements).toBe(3);
+  await expectIntact();
+});
+
+/** Expects that a strict participant leaves the branch prepared, and that another warns before it commits. */
+async function expectReported(reason) {
+  const refusal = await recoverWith(() => {}, { strict: true });
+  expect(JSON.stringify(refusal)).toMatch(new RegExp(`stays prepared.*${reason}`));
+  let before;
+  const hook = (sql) => sql.startsWith('XA COMMIT') && (before = warnings());
+  expect(await recoverWith(hook)).toMatchObject(recovered);
+  expect(before).toContainEqual(expect.stringMatching(new RegExp(`is being committed.*${reason}`)));
+}
+
+it('reports a table that it cannot lock', async () => {
+  await close(await strand());
+  const other = await poolOf('root').getConnection();
+  await other.query('LOCK TABLES items WRITE');
+  await expectReported('`items` cannot be locked');
+});
+
+it('commits with a warning if the server refuses a second connection', async () => {
+  await close(await strand());
+  const user = await createUser('single', ['ALL ON shop.*'], 'WITH MAX_USER_CONNECTIONS 1');
+  expect(await recover(user)).toMatchObject(recovered);
+  expect(warnings()).toEqual([expect.stringMatching(/is being committed.*max_user_connections/)]);
+});
+
+it('a strict participant does not commit once it has lost the locks', async () => {
+  await close(await strand());
+  const hook = (sql, _others, connection) => sql.endsWith('SHARE MODE') && rows(`KILL ${connection.threadId}`);
+  const report = await recoverWith(hook, { strict: true });
+  expect(await recover()).toMatchObject(recovered);
+  expect(JSON.stringify(report)).toMatch(/stays prepared.*cannot keep schema changes/);
+});
+
+it('takes write locks where a copy is online, without mistaking them for the branch', async () => {
+  const change = await start(await slowChange('others'), /altering/);
+  const lock = () => textRows(poolOf('root'))('LOCK TABLES items READ NOWAIT').catch(({ code }) => code);
+  const outcome = await commitAs('root', lock, undefined, { version: '11.8.9' }).finally(change.cancel);
+  expect(outcome).toBe('ER_LOCK_WAIT_TIMEOUT');
+});
+
+/** Uses a database of its own, because DROP DATABASE removes every leftover. */
+async function strandApart(partitions) {
+  await rows('CREATE DATABASE `old-shop`');
+  onTestFinished(() => rows('DROP DATABASE `old-shop`'));
+  await rows('CREATE TABLE `old-shop`.texts (t text, FULLTEXT (t))');
+  await rows(`CREATE TABLE ${apart} (id int PRIMARY KEY, n int) ${partitions}`);
+  await close(await strand(apart));
+}
+
+const apart = '`old-shop`.`items`';
+const impatient = "SET STATEMENT old_mode = '', innodb_lock_wait_timeout = 1 FOR";
+const halves = 'PARTITION BY HASH (id + 1) PARTITIONS 2';
+
+it.each([
+  ['ENGINE = Aria, LOCK = NONE', ''],
+  ['ENGINE = Aria, RENAME TO `old-shop`.renamed, LOCK = NONE', ''],
+  ['COALESCE PARTITION 1', halves],
+  ['REBUILD PARTITION p1', halves],
+])('reports before its commit that %s has replaced a table, as it can from 11.2 on', async (change, partitions) => {
+  const isOnline = Number.parseFloat((await rows('SELECT VERSION()'))[0]) >= 11.2;
+  await strandApart(partitions);
+  await rows(`${impatient} ALTER TABLE ${apart} ${change}`).catch(() => {});
+  if (isOnline) return expectReported(`replaced ${apart} under`);
+  expect(await recover()).toMatchObject(recovered);
+  expect(await rows(`SELECT n FROM ${apart}`)).toEqual([7]);
+});
+
+it.each([
+  [`ALTER TABLE ${apart} DROP PARTITION p1`, true],
+  ['DO 0', false],
+])('finds a leftover after %s: %s', async (sql, hasLeftover) => {
+  await strandApart('PARTITION BY LIST (id) (PARTITION p0 VALUES IN (1), PARTITION p1 VALUES IN (0))');
+  await rows(`${impatient} ${sql}`).catch(() => {});
+  const commit = (strict) => commitAs('root', async () => warnings(), undefined, { version: '11.8.9', strict });
+  const reports = [await commit(true).catch(({ message }) => [message]), await commit(false)];
+  await recover();
+  const expected = Array(Number(hasLeftover)).fill(expect.stringContaining(`replaced ${apart} under`));
+  expect(reports).toEqual([expected, expected]);
+});
+
+it('locks the tables once for concurrent commits, and again after a commit that failed', async () => {
+  const connect = vi.fn(() => lockSessionOf(admin));
+  const turns = new LockTurns(connect);
+  onTestFinished(() => rows('DROP TABLE newer'));
+  const create = () => rows('CREATE TABLE newer (id int)').then(() => 'created');
+  const change = () => rows('ALTER TABLE newer NOWAIT FORCE').catch(({ code }) => code);
+  const fail = async (locks) => (locks.abandon(), 'failed');
+  const outcomes = await Promise.all([create, change, fail, change, change].map((work) => turns.run(false, work)));
+  expect(new Set(outcomes)).toEqual(new Set(['created', 'ER_LOCK_WAIT_TIMEOUT', 'failed']));
+  expect(connect).toHaveBeenCalledTimes(2);
+  await rows('ALTER TABLE newer FORCE');
 });
