@@ -12,10 +12,14 @@ export class Risks {
   }
 
   report(code: 'not-supported' | 'unavailable', problem: string, advice: string): void {
+    if (this.#isStrict) throw participantError(code, this.#participant, problem, advice);
+    this.warn(code, problem, advice);
+  }
+
+  /** Also for a strict participant, where a refusal would prevent nothing. */
+  warn(code: 'not-supported' | 'unavailable', problem: string, advice: string): void {
     if (this.#warned.has(problem)) return;
-    const error = participantError(code, this.#participant, problem, advice);
-    if (this.#isStrict) throw error;
     this.#warned.add(problem);
-    process.emitWarning(error.message, 'DtpWarning');
+    process.emitWarning(participantError(code, this.#participant, problem, advice).message, 'DtpWarning');
   }
 }

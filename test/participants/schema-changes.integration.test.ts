@@ -1,122 +1,35 @@
 /** MariaDB's online schema changes beside a prepared branch that has lost its connection. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { mariadbPool, SqlServers } from '../../bench/participants/sql-servers.ts';
-import { open } from '../../client/index.ts';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { mysql } from '../../client/participants/mysql.ts';
 import { LockTurns } from '../../client/participants/mysql/lock-turns.ts';
 import { SchemaChanges } from '../../client/participants/mysql/schema-changes.ts';
 import { Risks } from '../../client/participants/risks.ts';
 import { eventually } from '../cluster/harness.ts';
+import {
+  admin,
+  allWarnings,
+  close,
+  createApart,
+  createUser,
+  db,
+  expectIntact,
+  lost,
+  overtake,
+  poolOf,
+  recover,
+  recovered,
+  rows,
+  slowChange,
+  start,
+  strand,
+  unchecked,
+  useServer,
+  warn,
+  warnings,
+  whileLocked,
+} from './stranded-branches.ts';
 
-const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-schema-changes-'));
-const data = path.join(directory, 'data');
-const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-let servers;
-let admin;
-let db;
-
-const rows = async (sql) => [(await admin.query({ sql, rowsAsArray: true }))[0]].flat(2);
-const lost = () => Promise.reject(new Error('lost'));
-const warnings = () => warn.mock.calls.map(([message]) => String(message));
-const recover = (user = 'root', strict = false) =>
-  db.participants.recover(mysql(poolOf(user), { name: 'stock', strict }));
-const recovered = { open: [], failures: [], finished: { length: 1 } };
-
-function poolOf(user, options = {}) {
-  const pool = mariadbPool(servers.ports, { user, ...options });
-  onTestFinished(() => pool.end().catch(() => {}));
-  return pool;
-}
-
-/** Commits a transaction, and resolves to the connection on which its branch is still prepared. */
-async function strand(table = 'items') {
-  const pool = poolOf('root');
-  const participant = mysql(pool, { name: 'stock' });
-  let connection;
-  pool.on('acquire', (each) => (connection = each.promise()));
-  const begin = async (name, context) => {
-    const branch = await participant.begin(name, context);
-    return { handle: branch.handle, prepare: () => branch.prepare(), release() {} };
-  };
-  const identity = () => participant.identity();
-  const doomed = { name: 'stock', begin, identity, commit: lost, rollback: lost, pending: lost };
-  const client = await open(data, { timeoutMs: 60_000 });
-  await client.transaction(async (tx) => (await tx.join(doomed)).query(`INSERT INTO ${table} (id, n) VALUES (0, 7)`));
-  await client.close();
-  warn.mockClear();
-  return connection;
-}
-
-const stateOf = ({ threadId }) => rows(`SELECT STATE FROM information_schema.PROCESSLIST WHERE ID = ${threadId}`);
-
-async function close(connection) {
-  connection.connection.destroy();
-  await eventually('the connection is closed', async () => (await stateOf(connection)).length === 0);
-}
-
-async function start(sql, state, user = 'root') {
-  const connection = await poolOf(user).getConnection();
-  const outcome = connection.query(sql).then(
-    () => 'done',
-    ({ code }) => code,
-  );
-  const reaches = (wanted) => eventually(`it is ${wanted}`, async () => wanted.test((await stateOf(connection))[0]));
-  const cancel = () => rows(`KILL QUERY ${connection.threadId}`).then(() => outcome);
-  await reaches(state);
-  return { outcome, reaches, cancel };
-}
-
-/** A reset frees the metadata locks as a close does, but does not tell InnoDB. So the change always wins the server's race. */
-async function overtake(sql, state, user) {
-  const connection = await strand();
-  const change = await start(sql, /metadata lock/, user);
-  await connection.changeUser({});
-  await change.reaches(state);
-  await close(connection);
-  return change;
-}
-
-async function expectIntact() {
-  expect(await rows('SELECT id FROM items WHERE n = 7')).toEqual([0]);
-  expect((await rows('CHECK TABLE items')).at(-1)).toBe('OK');
-  expect(warnings()).toEqual([]);
-}
-
-beforeAll(async () => {
-  servers = await SqlServers.startForTests({ only: 'mariadb', mariadbOptions: ['--innodb-lock-wait-timeout=4'] });
-  admin = mariadbPool(servers.ports);
-  await rows("CREATE USER app@'127.0.0.1'");
-  await rows("GRANT ALL ON shop.* TO app@'127.0.0.1'");
-  await rows("CREATE USER markers@'127.0.0.1'");
-  await rows("GRANT ALL ON shop.dtp_branches TO markers@'127.0.0.1'");
-});
-
-beforeEach(async () => {
-  for (const table of ['items', 'others']) {
-    await rows(`CREATE OR REPLACE TABLE ${table} (id int PRIMARY KEY, n int, k int, KEY (k))`);
-    await rows(`INSERT INTO ${table} SELECT seq, 0, 0 FROM seq_1_to_10`);
-  }
-  db = await open(data, { timeoutMs: 60_000 });
-});
-
-afterEach(() => db.close());
-
-afterAll(async () => {
-  warn.mockRestore();
-  await admin?.end();
-  await servers?.stop();
-  rmSync(directory, { recursive: true });
-});
-
-/** Resolves to a statement that builds an index for longer than any test runs. */
-async function slowChange(table) {
-  await rows(`INSERT INTO ${table} SELECT seq, 0, 0 FROM seq_11_to_100000`);
-  await rows(`ALTER TABLE ${table} ADD slow char(32) AS (MD5(REPEAT(id, 60000))) VIRTUAL`);
-  return `ALTER TABLE \`${table}\` ADD INDEX (slow)`;
-}
+useServer();
 
 it.each([
   ['/* deploy */ ALTER TABLE items FORCE', 'root'],
@@ -327,7 +240,7 @@ async function recoverUnder(sql, options, first = () => {}) {
   let change;
   const hook = async (statement, connections) => {
     if (!statement.startsWith('XA COMMIT')) return;
-    await first(connections);
+    first(connections);
     change = await start(sql, /^/);
     const isBlocked = async () =>
       (await rows("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock'")).length > 0 ||
@@ -341,13 +254,6 @@ async function recoverUnder(sql, options, first = () => {}) {
 async function strandInSecondPartition() {
   await rows('ALTER TABLE items PARTITION BY HASH (id + 1) PARTITIONS 2');
   await close(await strand());
-}
-
-async function createUser(name, grants, limits = '') {
-  await rows(`CREATE USER ${name}@'127.0.0.1' ${limits}`);
-  for (const grant of ['PROCESS ON *.*', 'ALL ON shop.dtp_branches', ...grants])
-    await rows(`GRANT ${grant} TO ${name}@'127.0.0.1'`);
-  return name;
 }
 
 const rebuild = 'ALTER TABLE items FORCE';
@@ -489,4 +395,98 @@ it('locks the tables once for concurrent commits, and again after a commit that 
   expect(new Set(outcomes)).toEqual(new Set(['created', 'ER_LOCK_WAIT_TIMEOUT', 'failed']));
   expect(connect).toHaveBeenCalledTimes(2);
   await rows('ALTER TABLE newer FORCE');
+});
+
+it.each([
+  ['11.8.9', 'app', false, 1],
+  ['11.8.9', 'app', true, 1],
+  ['11.8.9', 'root', false, 0],
+  ['11.1.2', 'app', false, 0],
+])(
+  'in %s, as %s with strict %s, warns %i times that it cannot find leftovers',
+  async (version, user, strict, count) => {
+    const changes = new SchemaChanges({ name: 'stock', strict }, new Risks('stock', strict), textRows(poolOf(user)));
+    const commit = () => changes.commitDetached(branchOf(poolOf(user), version, async () => allWarnings()));
+    const expected = Array(count).fill(expect.stringMatching(unchecked));
+    warn.mockClear();
+    expect([await commit(), await commit()]).toEqual([expected, expected]);
+  },
+);
+
+/** Commits as in 11.8, and resolves to the warnings before the commit. `hook` runs after each statement of the locks. */
+function commitOnline(pool, hook = () => {}) {
+  const changes = new SchemaChanges({ name: 'stock', strict: false }, new Risks('stock', false), textRows(admin));
+  const lockTurns = new LockTurns(async () => {
+    const session = await lockSessionOf(pool);
+    return { ...session, rows: (sql) => session.rows(sql).finally(() => hook(sql)) };
+  });
+  warn.mockClear();
+  return () => changes.commitDetached({ ...branchOf(pool, '11.8.9', async () => warnings()), lockTurns });
+}
+
+it('does not warn of a backup of tables without writers', async () => {
+  expect(await whileLocked(await createApart('a', 'b'), 'READ LOCAL', commitOnline(poolOf('root')))).toEqual([]);
+});
+
+it('warns of a backup of a table that the branch has written', async () => {
+  await close(await strand());
+  const reports = await whileLocked(['items', 'others'], 'READ LOCAL', commitOnline(poolOf('root')));
+  await recover();
+  expect(reports).toEqual([expect.stringContaining('cannot be locked')]);
+});
+
+it('does not try every busy table again for each commit', async () => {
+  const tables = await createApart(...Array(40).keys());
+  let attempts = 0;
+  const commit = commitOnline(poolOf('root'), (sql) => (attempts += Number(sql.includes('LIMIT 0'))));
+  await whileLocked(tables, 'WRITE', () => Promise.all(Array.from({ length: 8 }, commit)));
+  expect(attempts).toBeLessThan(8 * tables.length);
+});
+
+it('takes no table for a leftover that is dropped during the look', async () => {
+  const steps = [
+    ['START TRANSACTION', 'CREATE TABLE brief (id int)'],
+    ['INNODB_SYS_TABLES', 'DROP TABLE brief'],
+  ];
+  const commit = commitOnline(poolOf('root'), (sql) => sql.includes(steps[0]?.[0]) && rows(steps.shift()[1]));
+  expect(await commit()).toEqual([]);
+  expect(steps).toEqual([]);
+});
+
+it.each(['SET NAMES latin1', 'SET sql_select_limit = 1'])(
+  'locks all tables, and finds no leftover, after %s',
+  async (sql) => {
+    const [table] = await createApart('Größe', '商品');
+    const pool = poolOf('root').on('connection', (connection) => connection.query(sql));
+    const outcomes = [];
+    const change = async (name) =>
+      outcomes.push(await rows(`ALTER TABLE ${name} NOWAIT FORCE`).catch(({ code }) => code));
+    const hook = (statement) => statement.endsWith('SHARE MODE') && Promise.all([table, 'items', 'others'].map(change));
+    expect(await commitOnline(pool, hook)()).toEqual([]);
+    expect(outcomes).toEqual(Array(3).fill('ER_LOCK_WAIT_TIMEOUT'));
+  },
+);
+
+it.each(['aux', 'Größe'])('finds a leftover of the table %s, also during its backup', async (name) => {
+  const [table] = await createApart(name);
+  await rows(`CREATE OR REPLACE TABLE ${table} (id int PRIMARY KEY, n int)
+    PARTITION BY LIST (id) (PARTITION p0 VALUES IN (1), PARTITION p1 VALUES IN (0))`);
+  await close(await strand(table));
+  await rows(`${impatient} ALTER TABLE ${table} DROP PARTITION p1`).catch(() => {});
+  const reports = [
+    await commitOnline(poolOf('root'))(),
+    await whileLocked([table], 'READ', commitOnline(poolOf('root'))),
+  ];
+  await recover();
+  expect(reports).toEqual(Array(2).fill([expect.stringContaining(`replaced ${table} under`)]));
+});
+
+it('finds the leftover of a table that was moved out of its database, as it can be from 11.2 on', async () => {
+  const isOnline = Number.parseFloat((await rows('SELECT VERSION()'))[0]) >= 11.2;
+  await strandApart('');
+  onTestFinished(() => rows('DROP TABLE IF EXISTS moved'));
+  await rows('DROP TABLE `old-shop`.texts');
+  await rows(`${impatient} ALTER TABLE ${apart} ENGINE = Aria, RENAME TO shop.moved, LOCK = NONE`).catch(() => {});
+  expect(await recover()).toMatchObject(recovered);
+  expect(warnings()).toEqual(Array(Number(isOnline)).fill(expect.stringContaining(`replaced ${apart} under`)));
 });

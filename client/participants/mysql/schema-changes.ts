@@ -14,7 +14,7 @@ import { inertText } from './reads.ts';
 import { tableName, TableLocks } from './table-locks.ts';
 
 const looks = 20;
-const lockAttempts = 3;
+const pausesPerLocking = 2;
 const pauseMs = 50;
 const privilegeNeeded = 1227;
 const grantAdvice = 'Run "GRANT PROCESS ON *.* TO <user>", so that recovery can wait for schema changes.';
@@ -42,6 +42,8 @@ const waitsForWholeTable = /TO BE GRANTED:\nTABLE LOCK table [^*\n]+ lock mode S
 const canCopyOnline = (version: string): boolean => !/^(?:10|11\.[01])\./.test(version);
 const unquoted = (identifier: string): string => identifier.replaceAll('`', '');
 const listOf = (tables: readonly string[]): string => tables.slice(0, 3).join(', ');
+/** Node.js delivers a warning in a later tick, and this process may not outlive the commit. */
+const untilWarned = (): Promise<void> => sleep(0);
 
 interface Change {
   readonly id: string;
@@ -80,6 +82,8 @@ interface Look {
 /** A look, and the locks that were taken before it. */
 interface LockedLook extends Look {
   readonly locks?: TableLocks;
+  /** Busy tables that have neither a running change nor a writer, as during a backup of another database. */
+  readonly quiet?: ReadonlySet<string>;
   /** Why a change could still start. */
   readonly gap?: string;
 }
@@ -110,6 +114,7 @@ export class SchemaChanges {
     if (!this.#isStrict) await this.#checkCopies();
     const areVisible = await this.#areVisible();
     const watch = { branch, copiesOnline: canCopyOnline(branch.version), areVisible, unrelated: new Set<string>() };
+    if (watch.copiesOnline && !areVisible) await this.#warnOfUncheckedTables();
     // No lock is held during a pause, because the changes that are awaited need their tables to end.
     for (let pauses = 0; ; pauses++) {
       const { harmful } = await this.#look(watch, false);
@@ -128,14 +133,15 @@ export class SchemaChanges {
 
   async #lookUnder(locks: TableLocks | Error, watch: Watch): Promise<LockedLook> {
     if (!(locks instanceof TableLocks)) return { ...(await this.#look(watch, true)), gap: messageOf(locks) };
-    for (let attempt = 1; ; attempt++) {
+    for (;;) {
       // If that fails, the tables stay busy.
       await locks.lockBusy().catch(() => {});
       const look = await this.#look(watch, true);
       // A change that the look has judged keeps other changes away from its table.
       const open = [...locks.busy].filter((table) => !look.running.some((change) => change.table === table));
       if (open.length === 0) return { ...look, locks };
-      if (attempt === lockAttempts) return { ...look, locks, gap: `${listOf(open)} cannot be locked` };
+      if (await this.#hasNoWriter(open)) return { ...look, locks, quiet: new Set(open) };
+      if (locks.pauses++ >= pausesPerLocking) return { ...look, locks, gap: `${listOf(open)} cannot be locked` };
       await sleep(pauseMs);
     }
   }
@@ -170,7 +176,7 @@ export class SchemaChanges {
     throw participantError('not-ready', this.#participant, problem, advice);
   }
 
-  async #reportDangers(watch: Watch, { harmful, hasHidden, gap, locks }: LockedLook): Promise<void> {
+  async #reportDangers(watch: Watch, { harmful, hasHidden, gap, locks, quiet }: LockedLook): Promise<void> {
     const { name } = watch.branch;
     this.#refuseUnder(harmful, watch);
     if (hasHidden || harmful.length > 0) {
@@ -178,7 +184,10 @@ export class SchemaChanges {
       await this.#report(name, reason, grantAdvice, `${checkAdvice} ${grantAdvice}`);
     } else if (gap !== undefined) await this.#reportGap(name, gap);
     if (locks === undefined || !watch.copiesOnline || !watch.areVisible) return;
-    const tables = await tablesWithLeftovers(locks).catch((error: unknown) => this.#reportGap(name, messageOf(error)));
+    const changing = new Set([...locks.busy].filter((table) => !quiet?.has(table)));
+    const tables = await tablesWithLeftovers(locks, changing).catch((error: unknown) =>
+      this.#reportGap(name, messageOf(error)),
+    );
     if (!tables?.length) return;
     const reason = `after a schema change replaced ${listOf(tables)} under a prepared branch, whose rows there may be lost.`;
     const advice = "Restore the missing rows, and remove InnoDB's leftover table.";
@@ -213,12 +222,19 @@ export class SchemaChanges {
     this.#risks.report('not-supported', problem, "Add LOCK_ALTER_TABLE_COPY to the server's old_mode.");
   }
 
+  /** No `old_mode` rules such a change out, because a statement can override it. */
+  async #warnOfUncheckedTables(): Promise<void> {
+    const problem =
+      'recovery cannot check whether a schema change has replaced a table under a branch, and lost its rows.';
+    this.#risks.warn('not-supported', problem, 'Run "GRANT PROCESS ON *.* TO <user>".');
+    await untilWarned();
+  }
+
   async #report(branch: string, reason: string, strictAdvice: string, advice: string): Promise<void> {
     if (this.#isStrict)
       throw participantError('not-ready', this.#participant, `branch ${branch} stays prepared ${reason}`, strictAdvice);
     this.#warn(`branch ${branch} is being committed ${reason} ${advice}`);
-    // Node.js delivers a warning in a later tick, and this process may not outlive the commit.
-    await sleep(0);
+    await untilWarned();
   }
 
   #warn(text: string): void {
@@ -264,7 +280,7 @@ export class SchemaChanges {
       const { id, state, table } = change;
       if (!change.isOnline || unrelated.has(id) || (state === 'copy to tmp table' && !copiesOnline)) continue;
       if (state === preparing && areVisible && (await this.#waitsForWriters(id))) continue;
-      if (table !== undefined && (await this.#hasNoWriter(table))) unrelated.add(id);
+      if (table !== undefined && (await this.#hasNoWriter([table]))) unrelated.add(id);
       else harmful.push(change);
     }
     return { started, running, harmful, hasHidden };
@@ -286,9 +302,10 @@ export class SchemaChanges {
   }
 
   /** The server does not list a branch's tables, but InnoDB refuses this lock on each of them. With autocommit, InnoDB is not asked. */
-  async #hasNoWriter(table: string): Promise<boolean> {
+  async #hasNoWriter(tables: readonly string[]): Promise<boolean> {
+    const list = tables.map((table) => `${table} READ`).join();
     await this.#rows('SET autocommit = 0');
-    const lock = `SET STATEMENT innodb_table_locks = 1, innodb_lock_wait_timeout = 0, lock_wait_timeout = 0 FOR LOCK TABLES ${table} READ`;
+    const lock = `SET STATEMENT innodb_table_locks = 1, innodb_lock_wait_timeout = 0, lock_wait_timeout = 0 FOR LOCK TABLES ${list}`;
     const isLocked = await this.#rows(lock).then(Boolean, () => false);
     await this.#rows('UNLOCK TABLES');
     await this.#rows('SET autocommit = 1');

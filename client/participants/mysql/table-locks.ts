@@ -10,6 +10,9 @@ const lingerSeconds = 10;
 export const lockIdleSeconds = 30;
 
 const tablesPerStatement = 100;
+/** A backup can lock thousands of tables, and each costs a statement. */
+const failuresPerRetry = 3;
+const systemDatabases = "('mysql', 'sys', 'information_schema', 'performance_schema')";
 const denied = [1142, 1143];
 /** Missing or damaged tables, which no schema change can open either. */
 const unusable = [1033, 1049, 1146, 1286, 1696, 1814, 1932];
@@ -21,6 +24,9 @@ export const tableName = (database: string, table: string): string => `${quoted(
 /** Waiting would queue behind a change that may itself wait for the branch. */
 export const withoutWaiting = (sql: string): string => `SET STATEMENT lock_wait_timeout = 0 FOR ${sql}`;
 
+/** Overrides the session's `sql_select_limit`. */
+export const allRows = 'LIMIT 18446744073709551615';
+
 export interface LockSession {
   readonly rows: Rows;
   release(): void;
@@ -31,8 +37,8 @@ export class TableLocks {
   readonly held = new Set<string>();
   /** The tables that another session has locked, or waits to lock. */
   readonly busy = new Set<string>();
-  /** Those in which the user sees a table. */
-  readonly databases = new Set<string>();
+  /** How often the commits that share these locks have paused for busy tables. */
+  pauses = 0;
   readonly #listed = new Set<string>();
   readonly #session: LockSession;
   readonly #clause: string;
@@ -107,8 +113,13 @@ export class TableLocks {
     this.#session.destroy();
   }
 
+  /** A table that stays busy goes to the end of the line. */
   async lockBusy(): Promise<void> {
-    await this.#lock([...this.busy]);
+    let failures = 0;
+    for (const table of Array.from(this.busy)) {
+      await this.#lockOne(table);
+      if (this.busy.has(table) && ++failures === failuresPerRetry) return;
+    }
   }
 
   /** A branch that was prepared after the first locks can have rows in newer tables. */
@@ -116,9 +127,19 @@ export class TableLocks {
     await this.#lock(await this.#listNew());
   }
 
-  /** Leaves out views, and tables that are too busy to tell their engine. */
-  async otherEngines(): Promise<string[]> {
-    return (await this.#list("ENGINE <> 'InnoDB'")).map(([database = '', table = '']) => tableName(database, table));
+  /** The server needs a lock to tell a table's engine, so only the list without a condition is complete. */
+  async tables(condition = 'TRUE'): Promise<Set<string>> {
+    // As bytes, the names do not depend on the character set of the pool.
+    const select = `SELECT BINARY TABLE_SCHEMA, BINARY TABLE_NAME FROM information_schema.TABLES
+      WHERE TABLE_SCHEMA NOT IN ${systemDatabases} AND (${condition}) ${allRows}`;
+    const found = await this.rows(withoutWaiting(select));
+    return new Set(found.map(([database = '', table = '']) => tableName(database, table)));
+  }
+
+  /** Those in which the user has a privilege, even if they are empty. */
+  async databases(): Promise<Set<string | undefined>> {
+    const select = `SELECT BINARY SCHEMA_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME NOT IN ${systemDatabases}`;
+    return new Set((await this.rows(withoutWaiting(`${select} ${allRows}`))).flat());
   }
 
   async #take(): Promise<void> {
@@ -130,47 +151,40 @@ export class TableLocks {
     await this.#lock(tables);
   }
 
+  #touch(table: string): string {
+    return `(SELECT 1 FROM ${table} ${this.#clause})`;
+  }
+
   async #lock(tables: readonly string[]): Promise<void> {
-    const touch = (table: string): string => `(SELECT 1 FROM ${table} ${this.#clause})`;
     for (let from = 0; from < tables.length; from += tablesPerStatement) {
       const batch = tables.slice(from, from + tablesPerStatement);
-      const isLocked = (await this.#attempt(batch.map(touch).join(' UNION ALL '))) === undefined;
-      for (const table of batch) {
-        let errno = isLocked ? undefined : await this.#attempt(touch(table));
-        // A user may add rows to a table without being allowed to read it.
-        if (errno !== undefined && denied.includes(errno))
-          errno = await this.#attempt(`EXPLAIN INSERT INTO ${table} VALUES ()`);
-        this.busy.delete(table);
+      const errno = await this.#attempt(batch.map((table) => this.#touch(table)).join(' UNION ALL '));
+      for (const table of batch)
         if (errno === undefined) this.held.add(table);
-        else if (!denied.includes(errno) && !unusable.includes(errno)) this.busy.add(table);
-      }
+        else await this.#lockOne(table);
     }
   }
 
-  /** The server needs a lock to tell a table's engine, so only the list of bare names is complete. */
+  async #lockOne(table: string): Promise<void> {
+    let errno = await this.#attempt(this.#touch(table));
+    // A user may add rows to a table without being allowed to read it.
+    if (errno !== undefined && denied.includes(errno))
+      errno = await this.#attempt(`EXPLAIN INSERT INTO ${table} VALUES ()`);
+    this.busy.delete(table);
+    if (errno === undefined) this.held.add(table);
+    else if (!denied.includes(errno) && !unusable.includes(errno)) this.busy.add(table);
+  }
+
   async #listTables(): Promise<string[]> {
-    const tables = new Set(await this.#listNew());
-    for (const [database = '', table = ''] of await this.#list("TABLE_TYPE = 'VIEW' OR ENGINE <> 'InnoDB'"))
-      tables.delete(tableName(database, table));
-    return [...tables];
+    const tables = await this.#listNew();
+    const others = await this.tables("TABLE_TYPE = 'VIEW' OR ENGINE <> 'InnoDB'");
+    return tables.filter((table) => !others.has(table));
   }
 
   async #listNew(): Promise<string[]> {
-    const tables: string[] = [];
-    for (const [database = '', table = ''] of await this.#list('TRUE')) {
-      const name = tableName(database, table);
-      if (!this.#listed.has(name)) tables.push(name);
-      this.#listed.add(name);
-      this.databases.add(database);
-    }
+    const tables = [...(await this.tables())].filter((table) => !this.#listed.has(table));
+    for (const table of tables) this.#listed.add(table);
     return tables;
-  }
-
-  #list(condition: string): ReturnType<Rows> {
-    return this.rows(
-      withoutWaiting(`SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES
-        WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') AND (${condition})`),
-    );
   }
 
   /** Resolves to the number of the server's error, if there is one. */
