@@ -167,8 +167,9 @@ export class DelayWindow {
       // A request that is overtaken waits for something that others do not need.
       if (slot.atMs > (this.#timed?.slot.atMs ?? 0)) this.#timed = null;
     }
-    // A late request is judged by the latency that is known when it ends, which can have risen since the last `advance`.
-    if (this.#timed !== null && delayMs > this.targetMs)
+    // The latency can have risen since the last `advance`, which must not count as the start of congestion. During
+    // congestion, a late request has waited in the queue, and a higher target would only make that queue longer.
+    if (this.#timed !== null && delayMs > this.targetMs && !this.isCongested)
       this.#raiseLatency(slot.atMs + delayMs - this.#timed.slot.atMs);
     this.#usualCost = Math.max(this.#usualCost, slot.cost);
     // A batch ends all at once. If it took several target delays, only a part of it was served within the last one.

@@ -70,6 +70,18 @@ describe('a delay window', () => {
     expect(window.isCongested).toBe(false);
   });
 
+  it('does not raise its target for a late request while it is congested', () => {
+    const window = new DelayWindow(100);
+    window.leave(window.enter(20_000, 0), 150);
+    expect(window.isCongested).toBe(true);
+    window.steadyMs = 300;
+    const [quick, late] = [window.enter(20_000, 0), window.enter(20_000, 0)];
+    window.leave(quick, 0);
+    window.enter(20_000, 10);
+    window.leave(late, 400);
+    expect(window.targetMs).toBe(100);
+  });
+
   it.each([5_000, 600_000])('keeps its limit if a pause of %i ms is taken off its clock afterwards', (pauseMs) => {
     const limitAfter = (ms) => {
       const window = new DelayWindow(100);
