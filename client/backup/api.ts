@@ -25,7 +25,7 @@ import type {
 import { RawCluster } from './cluster.ts';
 import { DiskFolder, temporaryDirectory } from './disk-folder.ts';
 import { BackupFault, TargetBusy, TargetFault, unlessDamaged } from './fault.ts';
-import { lacksBackup } from './flush.ts';
+import { coverageOf, type Coverage } from './flush.ts';
 import { infoOf, inspectAll } from './inspect.ts';
 import { closeForOpen } from './restore/at-open.ts';
 import { restoreFrom } from './restore/cluster.ts';
@@ -70,15 +70,16 @@ export function close(router: Router): Promise<void> {
   });
 }
 
-/** Resolves to whether it has warned. A backup that this handle runs reports its own problems. */
-export async function warnIfUnstored(router: Router, version: number): Promise<boolean> {
-  if ([...running].some((call) => call.router === router) || !(await lacksBackup(router, version))) return false;
+/** A backup that this handle runs reports its own problems. */
+export async function warnIfUnstored(router: Router, version: number): Promise<Coverage> {
+  const coverage = [...running].some((call) => call.router === router) ? 'pending' : await coverageOf(router, version);
+  if (coverage !== 'unstored') return coverage;
   router.environment.warn?.(
     `The writes to ${router.settings.dataDirectory} are not in its continuous backup, which no process is running. ` +
       'A restore lacks them until you open the directory with the option backup again. ' +
       'If that backup has ended for good, run dtp backup --retire --data with this directory.',
   );
-  return true;
+  return coverage;
 }
 
 export function backup(

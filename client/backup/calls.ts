@@ -34,22 +34,42 @@ export async function openWithBackup(
 /** What `close` must wait for, if anything. */
 const lastChecks = new WeakMap<Router, () => Promise<unknown> | undefined>();
 
-/** Warns once if a directory is written without its backup. It checks at the first write, as not every program closes, and at `close`. */
+/** Less than it takes another machine to take over from a backup that was killed. */
+const watchMs = 5_000;
+
+/**
+ * Warns if a directory has writes that its backup lacks, once each time that the backup is missing. That can begin at
+ * any moment, so it checks at the first write, regularly from then on, and at `close`.
+ */
 export function watchWrites(router: Router): Router {
   const missesBackup = router.settings.embedded?.missesBackup;
   if (missesBackup === undefined) return router;
-  let written = 0;
-  let warning: Promise<boolean> | undefined;
-  const warnAfter = async (earlier: typeof warning): Promise<boolean> =>
-    (await earlier) === true || (await backupApi()).warnIfUnstored(router, written);
-  // A failed check must not fail `close`.
-  const check = (): typeof warning => (missesBackup() ? (warning = warnAfter(warning).catch(() => false)) : undefined);
+  let [written, settled, hasWarned] = [0, 0, false];
+  let checking: Promise<void> | undefined;
+  const checkAfter = async (earlier: typeof checking): Promise<void> => {
+    await earlier;
+    const version = written;
+    if (hasWarned || settled === version) return;
+    const coverage = await (await backupApi()).warnIfUnstored(router, version);
+    if (coverage === 'unstored') hasWarned = true;
+    else if (coverage !== 'pending') settled = version;
+  };
+  const check = (): typeof checking => {
+    // A failed check must not fail `close`.
+    if (missesBackup()) return (checking = checkAfter(checking).catch(() => {}));
+    hasWarned = false;
+    return undefined;
+  };
+  const watch = async (): Promise<void> => {
+    await check();
+    if (!router.closed) router.later(watchMs, () => void watch(), router.environment.background);
+  };
   router.onWritten = (version) => {
-    if (written === 0) {
-      lastChecks.set(router, check);
-      void check();
-    }
+    const isFirst = written === 0;
     written = Math.max(written, version);
+    if (!isFirst) return;
+    lastChecks.set(router, check);
+    void watch();
   };
   return router;
 }

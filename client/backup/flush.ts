@@ -17,7 +17,7 @@ type Caller = (error?: Error) => void;
 const callersOf = new WeakMap<Router, Set<Caller>>();
 /** A node before 0.6.0 answers at once, with its status. */
 const pollMs = 200;
-/** `close` waits for `lacksBackup`. */
+/** `close` waits for `coverageOf`. */
 const checkMs = 5_000;
 const committed = 'The writes are committed, but';
 const refusals = {
@@ -52,17 +52,19 @@ export function flushBackup(router: Router, options: OperationOptions | undefine
   });
 }
 
-/** Whether the database has a continuous backup that lacks this version, and is not running. */
-export async function lacksBackup(router: Router, version: number): Promise<boolean> {
+/** A version that the continuous backup lacks is `pending` while a process writes that backup, and else `unstored`. */
+export type Coverage = Exclude<FlushState, 'waiting'> | 'pending' | 'unstored';
+
+export async function coverageOf(router: Router, version: number): Promise<Coverage> {
   const { calls } = new RawCluster(router, { timeoutMs: checkMs });
   const ask = (names: { backup: true } | { flush: number }): Promise<StatusIs> =>
     calls.askAny(0, (request) => addNames([Tag.status, request], names), Tag.statusIs);
   // A user who may not read the status must wait for a flush instead.
   const [, , answer] = await ask({ backup: true }).catch(() => ask({ flush: version }));
   const { flush, backup } = answer as { flush?: FlushState; backup?: BackupStatus };
-  return (
-    (flush ?? flushStateOf(backup, version)) === 'waiting' && !backup?.records?.some(({ report }) => report?.isWriting)
-  );
+  const state = flush ?? flushStateOf(backup, version);
+  if (state !== 'waiting') return state;
+  return backup?.records?.some(({ report }) => report?.isWriting) === true ? 'pending' : 'unstored';
 }
 
 /** The calls that arrive during one round share the next, so any number of them costs one request at a time. */

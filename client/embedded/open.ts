@@ -125,7 +125,7 @@ async function openEmbedded(
   const clone = isMemory ? (): Promise<Database> => openEmbedded(where, options, { copy: embedded.copies }) : undefined;
   const dataDirectory = isMemory || settings.readOnly ? undefined : where.location;
   try {
-    return await databaseOf(backup, (isFirst) =>
+    const db = await databaseOf(backup, (isFirst) =>
       Router.open(
         {
           ...settings,
@@ -137,6 +137,8 @@ async function openEmbedded(
         dialingThrough(embedded, environment),
       ).then(obeyingAwaitedRestore),
     );
+    embedded.onProtected?.();
+    return db;
   } catch (error) {
     await embedded.detach();
     const hasLogin = (complete.token ?? complete.user) !== undefined;

@@ -61,7 +61,9 @@ export interface Attachment {
   readonly time?: { skippedMs: number };
   /** Only with `isProtected`: whether the directory is also open for writing without that option. */
   readonly hasUnprotected?: () => boolean;
-  /** Whether the directory has been opened with a backup, and no such handle is open. */
+  /** Only with `isProtected`: `open` has succeeded, so the backup guards the directory's writes and reports its problems. */
+  readonly onProtected?: () => void;
+  /** Whether the directory has been opened with a backup, and no such handle is open. One that is still opening does not count. */
   readonly missesBackup?: () => boolean;
   /** The last handle of the process stops the node. Never rejects. */
   detach(): Promise<void>;

@@ -6,9 +6,10 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Attachment } from '../../client/wire/embedded.ts';
-import { lockFile, shareFile } from '../runtime/file-lock.ts';
+import { lockFile, shareFile, type FileLock } from '../runtime/file-lock.ts';
 
 const lockNames = { unprotected: '.no-backup.lock', protected: '.with-backup.lock' };
+const retryMs = 10;
 
 /** A full disk or a file system without locks only costs a warning, so nothing here throws. */
 function attempt<T>(work: () => T): T | undefined {
@@ -21,13 +22,26 @@ function attempt<T>(work: () => T): T | undefined {
 
 export function markProtection(attachment: Attachment, directory: string, isProtected: boolean): Attachment {
   const [withBackup, without] = [join(directory, lockNames.protected), join(directory, lockNames.unprotected)];
-  const lock = attempt(() => shareFile(isProtected ? withBackup : without));
+  let lock: FileLock | null | undefined;
+  let retry: NodeJS.Timeout | undefined;
+  const share = (): void => {
+    lock = attempt(() => shareFile(isProtected ? withBackup : without));
+    // Another process is in `isHeld`.
+    if (lock === null) retry = setTimeout(share, retryMs).unref();
+  };
+  const release = (): void => {
+    clearTimeout(retry);
+    lock?.release();
+  };
+  share();
+  // This only creates the file, because `open` may wait for minutes while another machine takes the series over.
+  if (isProtected) release();
   const detach = attachment.detach.bind(attachment);
   return Object.assign(
     attachment,
-    { detach: () => detach().finally(() => lock?.release()) },
+    { detach: () => detach().finally(release) },
     isProtected
-      ? { hasUnprotected: () => isHeld(without) }
+      ? { hasUnprotected: () => isHeld(without), onProtected: share }
       : { missesBackup: () => existsSync(withBackup) && !isHeld(withBackup) },
   );
 }

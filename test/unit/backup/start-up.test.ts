@@ -12,6 +12,7 @@ import { Catalog } from '../../../client/backup/stream/catalog.ts';
 import { reportLag } from '../../../client/backup/stream/feed.ts';
 import { open, type Database } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
+import { lockFile } from '../../../node/runtime/file-lock.ts';
 
 const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
 afterAll(() => fs.rmSync(directory, { recursive: true }));
@@ -133,6 +134,44 @@ it('a handle without the option warns once if no backup stores its writes', asyn
     ),
   ).toBe(1);
   expect(await warningsOf((db) => reportLag(new RawCluster(routerOf(db), {}), null).then(() => write(db)))).toBe(0);
+});
+
+it('a handle without the option warns while another handle waits for a series that was taken over', async () => {
+  const [location, backup] = [at('displaced'), { target: at('displaced-series') }];
+  const owner = await opened(location, { backup });
+  await owner.set('a', 1).then(() => owner.close());
+  await opened(at('successor'), { backup });
+  const cancel = new AbortController();
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const onNote = vi.fn();
+  const waiting = open(location, { backup: { ...backup, onNote, signal: cancel.signal } }).catch(({ code }) => code);
+  await vi.waitUntil(() => onNote.mock.calls.length > 0, 10_000);
+  const db = await opened(location);
+  await db.set('a', 2).then(() => db.close());
+  cancel.abort();
+  expect([await waiting, warn.mock.calls.join()]).toEqual([
+    'cancelled',
+    expect.stringContaining('not in its continuous'),
+  ]);
+});
+
+it('a handle without the option is marked, even if another process tests its lock while it opens', async () => {
+  const [location, backup] = [at('probed'), { target: at('probed-series') }];
+  const writer = await opened(location, { backup });
+  const file = path.join(location, 'n1/.no-backup.lock');
+  const probe = lockFile(file);
+  await opened(location);
+  probe.release();
+  await vi.waitUntil(() => {
+    const lock = lockFile(file);
+    lock?.release();
+    return lock === null;
+  }, 10_000);
+  await writer.close();
+  await expect((await opened()).restore(backup.target, { requireCleanEnd: true })).rejects.toMatchObject({
+    code: 'backup-refused',
+  });
 });
 
 it('a former owner warns if it passes over a visitor whose directory is still open', async () => {
