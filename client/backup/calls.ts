@@ -34,7 +34,7 @@ export async function openWithBackup(
 /** What `close` must wait for, if anything. */
 const lastChecks = new WeakMap<Router, () => Promise<unknown> | undefined>();
 
-/** Less than it takes another machine to take over from a backup that was killed. */
+/** Less than it takes another machine to take over the lease of a backup that was killed. */
 const watchMs = 5_000;
 
 /**

@@ -55,6 +55,7 @@ export function flushBackup(router: Router, options: OperationOptions | undefine
 /** A version that the continuous backup lacks is `pending` while a process writes that backup, and else `unstored`. */
 export type Coverage = Exclude<FlushState, 'waiting'> | 'pending' | 'unstored';
 
+/** Only while no handle with the option `backup` has the directory open. */
 export async function coverageOf(router: Router, version: number): Promise<Coverage> {
   const { calls } = new RawCluster(router, { timeoutMs: checkMs });
   const ask = (names: { backup: true } | { flush: number }): Promise<StatusIs> =>
@@ -64,7 +65,9 @@ export async function coverageOf(router: Router, version: number): Promise<Cover
   const { flush, backup } = answer as { flush?: FlushState; backup?: BackupStatus };
   const state = flush ?? flushStateOf(backup, version);
   if (state !== 'waiting') return state;
-  return backup?.records?.some(({ report }) => report?.isWriting) === true ? 'pending' : 'unstored';
+  // The report of an open handle has then outlived its process.
+  const hasWriter = backup?.records?.some(({ report }) => report?.isWriting === true && report.isOpen !== true);
+  return hasWriter === true ? 'pending' : 'unstored';
 }
 
 /** The calls that arrive during one round share the next, so any number of them costs one request at a time. */

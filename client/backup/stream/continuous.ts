@@ -23,7 +23,7 @@ import { WriteGuard } from './write-guard.ts';
 export interface ContinuousOptions
   extends
     Omit<ScheduleOptions, 'everyMs'>,
-    Omit<MonitorOptions, 'lagMsMax' | 'sender' | 'permit'>,
+    Omit<MonitorOptions, 'lagMsMax' | 'sender' | 'permit' | 'isOpen'>,
     Pick<ClosingOptions, 'closeTimeoutMs'>,
     Pick<StreamOptions, 'segmentBytes' | 'chunkSegments'> {
   readonly everyMs?: number | undefined;
@@ -71,6 +71,7 @@ export class Continuous {
   #monitor: Monitor | undefined;
   #closing: Closing | undefined;
   #isHealthy = false;
+  #isOpen = false;
   /** How the last attempt ended, and since when attempts have ended in that way. */
   #last: { error: unknown; sinceMs: number; atMs: number } | undefined;
   #errorAtMs = -Infinity;
@@ -113,6 +114,7 @@ export class Continuous {
 
   /** The application begins to use the database that `open` has started this backup for. */
   guardWrites(): void {
+    this.#isOpen = this.#options.isEmbedded === true;
     this.#guard?.start();
   }
 
@@ -161,6 +163,7 @@ export class Continuous {
         const monitor = (this.#monitor = new Monitor(cluster, target, {
           ...this.#options,
           permit: () => this.#guard?.permit,
+          isOpen: () => this.#isOpen,
           onHealthy: () => this.stream?.isSound !== false && this.#onHealthy(),
         }));
         monitor.isReporting = this.hasSucceeded;

@@ -22,6 +22,8 @@ export interface MonitorOptions {
   readonly onHealthy: () => void;
   /** The permit that the reports carry, if the node depends on one. */
   readonly permit: () => WritePermit | undefined;
+  /** See `StreamReport.isOpen`. */
+  readonly isOpen: () => boolean;
 }
 
 export const tickMs = 500;
@@ -166,10 +168,10 @@ export class Monitor {
       const { name, path, nowMs } = this.#target;
       const facts = this.#stream && { ...this.#stream.writer.nextFacts(), hasGap: this.#stream.hasGap };
       const words = { target: path.slice(-500), ...(problem !== undefined && { problem: problem.slice(0, 1_000) }) };
-      const { lagMsMax, sender } = this.#options;
+      const { lagMsMax, sender, isOpen } = this.#options;
       const permit = this.#permit?.next(this.lease, () => void this.report().catch(() => {}));
       const [report, lease] = [
-        { lagMs, lagMsMax, sender, isWriting, ...words, ...(permit && { permit }) },
+        { lagMs, lagMsMax, sender, isWriting, ...words, ...(permit && { permit }), ...(isOpen() && { isOpen: true }) },
         this.lease?.id,
       ];
       this.#reported = { atMs: nowMs, state: this.#state };
@@ -185,7 +187,8 @@ export class Monitor {
   }
 
   get #state(): string {
-    return `${this.lagMs > this.#options.lagMsMax} ${this.isWriting} ${this.problem} ${this.#permit === undefined}`;
+    const { lagMsMax, isOpen } = this.#options;
+    return `${this.lagMs > lagMsMax} ${this.isWriting} ${this.problem} ${this.#permit === undefined} ${isOpen()}`;
   }
 
   async #firstChange(line: string, since: Version | undefined, upTo: Version): Promise<Version | null> {

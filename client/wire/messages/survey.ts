@@ -60,6 +60,8 @@ export interface StreamReport {
   /** A random ID of the reporting process, and whether that has the stream's lock. */
   readonly sender?: string;
   readonly isWriting: boolean;
+  /** The sender is a handle of the directory with the option `backup`, whose `open` has succeeded. */
+  readonly isOpen?: boolean;
   /** Why the changes are not being stored. */
   readonly problem?: string;
   /** Only from a backup that `open` has started on an embedded database. */

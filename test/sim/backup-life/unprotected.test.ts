@@ -60,6 +60,14 @@ it('a handle without a backup warns of a write that a killed backup had not stor
   expect(plain.warnings).toHaveLength(1);
 });
 
+it('a handle without a backup warns at a close just after the backup was killed', async () => {
+  const { settle, running, plain, write } = await beside();
+  running.writer.kill();
+  await write();
+  await settle(plain.db.close());
+  expect(plain.warnings).toHaveLength(1);
+});
+
 it('a handle whose writes were all stored does not warn, and stops asking the node', async () => {
   const { world, running, plain } = await beside();
   await running.writer.close();
