@@ -60,8 +60,11 @@ export async function coverageOf(router: Router, version: number): Promise<Cover
   const { calls } = new RawCluster(router, { timeoutMs: checkMs });
   const ask = (names: { backup: true } | { flush: number }): Promise<StatusIs> =>
     calls.askAny(0, (request) => addNames([Tag.status, request], names), Tag.statusIs);
-  // A user who may not read the status must wait for a flush instead.
-  const [, , answer] = await ask({ backup: true }).catch(() => ask({ flush: version }));
+  const [, , answer] = await ask({ backup: true }).catch((error: unknown) => {
+    // A user who may not read the status must wait for a flush instead.
+    if (error instanceof DtpError && error.code === 'not-allowed') return ask({ flush: version });
+    throw error;
+  });
   const { flush, backup } = answer as { flush?: FlushState; backup?: BackupStatus };
   const state = flush ?? flushStateOf(backup, version);
   if (state !== 'waiting') return state;

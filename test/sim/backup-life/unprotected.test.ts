@@ -68,6 +68,16 @@ it('a handle without a backup warns at a close just after the backup was killed'
   expect(plain.warnings).toHaveLength(1);
 });
 
+it('a check delays close by only one time limit if the node does not answer', async () => {
+  const { world, settle, owner, running, plain, write } = await beside();
+  await running.writer.close();
+  await write();
+  owner.host.pause(60_000);
+  const beganMs = world.nowMs;
+  await settle(plain.db.close());
+  expect(world.nowMs - beganMs).toBeLessThan(8_000);
+});
+
 it('a handle whose writes were all stored does not warn, and stops asking the node', async () => {
   const { world, running, plain } = await beside();
   await running.writer.close();
