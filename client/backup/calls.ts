@@ -46,29 +46,29 @@ export function watchWrites(router: Router): Router {
   if (missesBackup === undefined) return router;
   let [written, settled, hasWarned] = [0, 0, false];
   let checking: Promise<void> | undefined;
-  const checkAfter = async (earlier: typeof checking): Promise<void> => {
+  const checkAfter = async (earlier: typeof checking, isLast: boolean): Promise<void> => {
     await earlier;
     const version = written;
     if (hasWarned || settled === version) return;
-    const coverage = await (await backupApi()).warnIfUnstored(router, version);
+    const coverage = await (await backupApi()).warnIfUnstored(router, version, isLast);
     if (coverage === 'unstored') hasWarned = true;
     else if (coverage !== 'pending') settled = version;
   };
-  const check = (): typeof checking => {
+  const check = (isLast: boolean): typeof checking => {
     // A failed check must not fail `close`.
-    if (missesBackup()) return (checking = checkAfter(checking).catch(() => {}));
+    if (missesBackup()) return (checking = checkAfter(checking, isLast).catch(() => {}));
     hasWarned = false;
     return undefined;
   };
   const watch = async (): Promise<void> => {
-    await check();
+    await check(false);
     if (!router.closed) router.later(watchMs, () => void watch(), router.environment.background);
   };
   router.onWritten = (version) => {
     const isFirst = written === 0;
     written = Math.max(written, version);
     if (!isFirst) return;
-    lastChecks.set(router, check);
+    lastChecks.set(router, () => check(true));
     void watch();
   };
   return router;

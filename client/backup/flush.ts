@@ -15,6 +15,8 @@ type Caller = (error?: Error) => void;
 
 /** The calls that are waiting, while there are any. */
 const callersOf = new WeakMap<Router, Set<Caller>>();
+/** Their user may not read the status, and waits for a flush instead. Each refusal would add an entry to the audit log. */
+const lacksStatus = new WeakSet<Router>();
 /** A node before 0.6.0 answers at once, with its status. */
 const pollMs = 200;
 /** `close` waits for `coverageOf`. */
@@ -60,11 +62,13 @@ export async function coverageOf(router: Router, version: number): Promise<Cover
   const { calls } = new RawCluster(router, { timeoutMs: checkMs });
   const ask = (names: { backup: true } | { flush: number }): Promise<StatusIs> =>
     calls.askAny(0, (request) => addNames([Tag.status, request], names), Tag.statusIs);
-  const [, , answer] = await ask({ backup: true }).catch((error: unknown) => {
-    // A user who may not read the status must wait for a flush instead.
-    if (error instanceof DtpError && error.code === 'not-allowed') return ask({ flush: version });
-    throw error;
-  });
+  const [, , answer] = await ask(lacksStatus.has(router) ? { flush: version } : { backup: true }).catch(
+    (error: unknown) => {
+      if (!(error instanceof DtpError) || error.code !== 'not-allowed' || lacksStatus.has(router)) throw error;
+      lacksStatus.add(router);
+      return ask({ flush: version });
+    },
+  );
   const { flush, backup } = answer as { flush?: FlushState; backup?: BackupStatus };
   const state = flush ?? flushStateOf(backup, version);
   if (state !== 'waiting') return state;

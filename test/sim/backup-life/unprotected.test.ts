@@ -2,6 +2,9 @@
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { backupApi } from '../../../client/backup/calls.ts';
 import { NodeCalls } from '../../../client/backup/node-calls.ts';
+import { DtpError } from '../../../client/wire/errors.ts';
+import { namesOf } from '../../../client/wire/messages/fields.ts';
+import { Tag } from '../../../client/wire/messages/messages.ts';
 import { useVirtualTime } from './machine.ts';
 import { Process, useNoSettings } from './process.ts';
 import { production } from './production.ts';
@@ -68,7 +71,7 @@ it('a handle without a backup warns at a close just after the backup was killed'
   expect(plain.warnings).toHaveLength(1);
 });
 
-it('a check delays close by only one time limit if the node does not answer', async () => {
+it('close warns after one time limit if the node does not answer', async () => {
   const { world, settle, owner, running, plain, write } = await beside();
   await running.writer.close();
   await write();
@@ -76,6 +79,22 @@ it('a check delays close by only one time limit if the node does not answer', as
   const beganMs = world.nowMs;
   await settle(plain.db.close());
   expect(world.nowMs - beganMs).toBeLessThan(8_000);
+  expect(plain.warnings).toEqual([expect.stringContaining('could not be confirmed')]);
+});
+
+it('a handle asks for the status only once if its user may not read that', async () => {
+  const { world, running, plain, write } = await beside();
+  await running.writer.close();
+  const asked = [];
+  const spy = vi.spyOn(NodeCalls.prototype, 'askAny').mockImplementation(async (_partition, build) => {
+    const isStatus = namesOf(build(1)).backup === true;
+    asked.push(isStatus ? 'status' : 'flush');
+    if (isStatus) throw new DtpError('not-allowed', 'The user may not read the status.');
+    return [Tag.statusIs, 1, { flush: 'absent' }];
+  });
+  onTestFinished(() => spy.mockRestore());
+  for (let round = 0; round < 2; round++) await write().then(() => world.runFor(6_000));
+  expect([asked, plain.warnings]).toEqual([['status', 'flush', 'flush'], []]);
 });
 
 it('a handle whose writes were all stored does not warn, and stops asking the node', async () => {
