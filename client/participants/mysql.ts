@@ -332,11 +332,11 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     await this.#onMarkers(() => this.#connection.query(`DELETE ${table} FROM ${join}`));
   }
 
-  release(): void {
+  async release(): Promise<void> {
     if (this.#isReturned) return;
     this.#isReturned = true;
     if (this.#undo.size === 0) return this.#connection.release();
-    this.#restoreSession().then(
+    await this.#restoreSession().then(
       () => this.#connection.release(),
       () => this.#connection.destroy(),
     );

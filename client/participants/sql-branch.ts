@@ -162,7 +162,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   release(): void {
     if (this.#running > 0 && this.#state !== 'released') this.#connection.interrupt?.(this.#name);
     if (this.#state === 'finished' || (this.#state === 'prepared' && !this.isAttached && !this.#isFinishing))
-      this.#connection.release();
+      void this.#connection.release();
     else this.#connection.destroy();
     this.#state = 'released';
   }

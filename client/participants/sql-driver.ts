@@ -56,8 +56,8 @@ export interface SqlConnection<Handle> {
   flush?(branch: string): Promise<void>;
   /** Asks the server to end the running statement, which would outlive the connection. `destroy` follows. */
   interrupt?(branch: string): void;
-  /** Returns the connection to the pool. Only the first call of `release` or `destroy` has an effect. */
-  release(): void;
+  /** Returns the connection to the pool, and never rejects. Only the first call of `release` or `destroy` has an effect. */
+  release(): Promise<void> | void;
   destroy(): void;
 }
 

@@ -269,7 +269,8 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
     const connection = await this.#connect(this.#driver.connectForRecovery());
     try {
       const result = await work(connection);
-      connection.release();
+      // Otherwise the next step could open a second connection, which the server may refuse.
+      await connection.release();
       return result;
     } catch (error) {
       connection.destroy();
@@ -318,7 +319,7 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
       context.signal.addEventListener('abort', onAbort);
       this.#connect(this.#driver.connect()).then((connection) => {
         stopWatching();
-        if (hasGivenUp) connection.release();
+        if (hasGivenUp) void connection.release();
         else resolve(connection);
       }, giveUp);
     });

@@ -1,4 +1,5 @@
 /** MariaDB's online schema changes beside a prepared branch that has lost its connection. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { mysql } from '../../client/participants/mysql.ts';
 import { LockTurns } from '../../client/participants/mysql/lock-turns.ts';
@@ -322,10 +323,11 @@ it('reports a table that it cannot lock', async () => {
   await expectReported('`items` cannot be locked');
 });
 
-it('commits with a warning if the server refuses a second connection', async () => {
+it('commits with a warning if the server refuses a second connection, and the first returns slowly', async () => {
   await close(await strand());
   const user = await createUser('single', ['ALL ON shop.*'], 'WITH MAX_USER_CONNECTIONS 1');
-  expect(await recover(user)).toMatchObject(recovered);
+  const delayRestoring = (sql) => sql.startsWith('SET SESSION lock_wait_timeout = @dtp_') && sleep(200);
+  expect(await recoverWith(delayRestoring, { user })).toMatchObject(recovered);
   expect(warnings()).toEqual([expect.stringMatching(/is being committed.*max_user_connections/)]);
 });
 

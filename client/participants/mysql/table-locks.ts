@@ -29,7 +29,7 @@ export const allRows = 'LIMIT 18446744073709551615';
 
 export interface LockSession {
   readonly rows: Rows;
-  release(): void;
+  release(): Promise<void>;
   destroy(): void;
 }
 
