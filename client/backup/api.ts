@@ -70,19 +70,9 @@ export function close(router: Router): Promise<void> {
   });
 }
 
-/** A backup that this handle runs reports its own problems. `isLast`: no later check can make up for a failed one. */
-export async function warnIfUnstored(router: Router, version: number, isLast: boolean): Promise<Coverage> {
-  if ([...running].some((call) => call.router === router)) return 'pending';
-  const coverage = await coverageOf(router, version).catch(() => null);
-  if (coverage === null && (!isLast || router.closed)) return 'pending';
-  if (coverage !== null && coverage !== 'unstored') return coverage;
-  const are = coverage === null ? 'could not be confirmed to be' : 'are not';
-  router.environment.warn?.(
-    `The writes to ${router.settings.dataDirectory} ${are} in its continuous backup, which no process is running. ` +
-      'A restore lacks them until you open the directory with the option backup again. ' +
-      'If that backup has ended for good, run dtp backup --retire --data with this directory.',
-  );
-  return 'unstored';
+/** A backup that this handle runs reports its own problems. */
+export async function coverageOfWrites(router: Router, version: number): Promise<Coverage> {
+  return [...running].some((call) => call.router === router) ? 'pending' : coverageOf(router, version);
 }
 
 export function backup(

@@ -37,26 +37,43 @@ const lastChecks = new WeakMap<Router, () => Promise<unknown> | undefined>();
 /** Less than it takes another machine to take over the lease of a backup that was killed. */
 const watchMs = 5_000;
 
+const findings = {
+  unstored: 'are not in its continuous backup, which no process is running. A restore lacks them',
+  unknown: 'could not be confirmed to be in its continuous backup. A restore may lack them',
+};
+
 /**
  * Warns if a directory has writes that its backup lacks, once each time that the backup is missing. That can begin at
- * any moment, so it checks at the first write, regularly from then on, and at `close`.
+ * any moment, so it checks at the first write, regularly from then on, and at `close` or the exit of the process.
  */
 export function watchWrites(router: Router): Router {
   const missesBackup = router.settings.embedded?.missesBackup;
   if (missesBackup === undefined) return router;
   let [written, settled, hasWarned] = [0, 0, false];
   let checking: Promise<void> | undefined;
+  const isUnsettled = (): boolean => !hasWarned && settled !== written;
+  const warn = (finding: string): void => {
+    hasWarned = true;
+    router.environment.warn?.(
+      `The writes to ${router.settings.dataDirectory} ${finding} until you open the directory with the option backup again. ` +
+        'If that backup has ended for good, run dtp backup --retire --data with this directory.',
+    );
+  };
   const checkAfter = async (earlier: typeof checking, isLast: boolean): Promise<void> => {
     await earlier;
+    if (!isUnsettled()) return;
     const version = written;
-    if (hasWarned || settled === version) return;
-    const coverage = await (await backupApi()).warnIfUnstored(router, version, isLast);
-    if (coverage === 'unstored') hasWarned = true;
-    else if (coverage !== 'pending') settled = version;
+    try {
+      const coverage = await (await backupApi()).coverageOfWrites(router, version);
+      if (coverage === 'unstored') warn(findings.unstored);
+      else if (coverage !== 'pending') settled = version;
+    } catch {
+      // Otherwise a later check makes up for this one.
+      if (isLast && !router.closed) warn(findings.unknown);
+    }
   };
   const check = (isLast: boolean): typeof checking => {
-    // A failed check must not fail `close`.
-    if (missesBackup()) return (checking = checkAfter(checking, isLast).catch(() => {}));
+    if (missesBackup()) return (checking = checkAfter(checking, isLast));
     hasWarned = false;
     return undefined;
   };
@@ -68,7 +85,10 @@ export function watchWrites(router: Router): Router {
     const isFirst = written === 0;
     written = Math.max(written, version);
     if (!isFirst) return;
-    lastChecks.set(router, () => check(true));
+    // A process that exits cannot ask the node any more.
+    const exit = router.environment.atExit?.(() => isUnsettled() && missesBackup() && warn(findings.unknown));
+    const end = (): undefined => void exit?.cancel();
+    lastChecks.set(router, () => check(true)?.then(end) ?? end());
     void watch();
   };
   return router;

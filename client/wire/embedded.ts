@@ -65,6 +65,8 @@ export interface Attachment {
   readonly onProtected?: () => void;
   /** Whether the directory has been opened with a backup, and no such handle is open. One that is still opening does not count. */
   readonly missesBackup?: () => boolean;
+  /** The backup has ended for good, so `missesBackup` is false until the directory is opened with one again. */
+  readonly retireBackup?: () => void;
   /** The last handle of the process stops the node. Never rejects. */
   detach(): Promise<void>;
 }

@@ -1,7 +1,7 @@
 /**
  * Tells a continuous backup whether the directory is open in a handle that has no backup, and so may write after the last upload.
  * Each such handle shares a lock, which outlasts pauses and moves of the node, and ends with its process. The handles with a backup
- * share another lock, whose file stays as a sign that the directory has had one.
+ * share another lock, whose file stays as a sign that the directory has had one, until that backup is retired.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -42,7 +42,10 @@ export function markProtection(attachment: Attachment, directory: string, isProt
     { detach: () => detach().finally(release) },
     isProtected
       ? { hasUnprotected: () => isHeld(without), onProtected: share }
-      : { missesBackup: () => existsSync(withBackup) && !isHeld(withBackup) },
+      : {
+          missesBackup: () => existsSync(withBackup) && !isHeld(withBackup),
+          retireBackup: () => attempt(() => lockFile(withBackup)?.release({ remove: true })),
+        },
   );
 }
 

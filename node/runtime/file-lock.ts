@@ -54,10 +54,10 @@ export function lockFile(file: string): FileLock | null {
   }
 }
 
-/** A lock that any number of holders can have, and that excludes `lockFile`. Null while that has the file. */
+/** A lock that any number of holders can have, and that excludes `lockFile`. Null while that has the file, or removes it. */
 export function shareFile(file: string): FileLock | null {
   const descriptor = openOrCreate(file);
-  if (trySharedLock(descriptor)) return heldLock(file, descriptor, null);
+  if (trySharedLock(descriptor) && isSameFile(descriptor, file)) return heldLock(file, descriptor, null);
   fs.closeSync(descriptor);
   return null;
 }

@@ -4,8 +4,9 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import path from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { connect, verifyBackups, type Database } from '../../client/index.ts';
-import { useClusters, type TestCluster } from './harness.ts';
+import { connect, open, verifyBackups, type Database } from '../../client/index.ts';
+import { start as startProgram } from './embedded-programs.ts';
+import { runDtp, useClusters, type TestCluster } from './harness.ts';
 
 const makeCluster = useClusters();
 
@@ -69,4 +70,23 @@ it('a second process continues a schedule whose writer was killed, prints nothin
   expect(await run('dies')).toEqual([null, 'SIGKILL', '0\n']);
   expect(await run('lives')).toEqual([0, null, '0\n']);
   expect(await verifyBackups(path.join(directory, 'series'))).toMatchObject([{ keys: 1 }]);
+});
+
+it('a program that exits just after a write warns if the backup is missing, until that is retired', async () => {
+  const { directory } = await makeCluster({ nodes: 1 });
+  const data = path.join(directory, 'embedded');
+  const write = (end: string) =>
+    startProgram(data, `const db = await open(directory, patient); await db.add('a', 1); ${end}`).ended;
+  const writer = await open(data, { backup: { target: path.join(directory, 'series') }, connectTimeoutMs: 60_000 });
+  onTestFinished(() => writer.close());
+  expect(await write('process.exit()')).toBe('0');
+  await writer.close();
+  const warnings = async (end: string) => (await write(end)).match(/DtpWarning: .*? continuous backup/g);
+  expect(await warnings('process.exit()')).toEqual([expect.stringContaining('could not be confirmed')]);
+  for (const end of ['', 'await db.close(); process.exit()'])
+    expect(await warnings(end)).toEqual([expect.stringContaining('are not in')]);
+  expect(await runDtp(['backup', '--retire', '--data', data], directory)).toMatchObject({ code: 0 });
+  expect(await write('process.exit()')).toBe('0');
+  await (await open(data, { backup: { target: path.join(directory, 'series') }, connectTimeoutMs: 60_000 })).close();
+  expect(await warnings('process.exit()')).toHaveLength(1);
 });

@@ -8,6 +8,7 @@ import { checkSchedule, dueInMs, isTransient, keepSeries } from '../../backup/sc
 import { Continuous, retireContinuous } from '../../backup/stream/continuous.ts';
 import { takeOver } from '../../backup/stream/handover.ts';
 import type { ConnectionOptions } from '../connection.ts';
+import { routerOf } from '../../router-of.ts';
 import { duration } from '../../text/duration.ts';
 import { InputError } from '../exit-codes.ts';
 import { onEndOfShell } from '../parent.ts';
@@ -140,7 +141,10 @@ async function runBackup(
   terminal: Terminal,
 ): Promise<void> {
   if (options.retire === true) {
-    await withCluster(options, terminal, retireContinuous);
+    await withCluster(options, terminal, async (cluster, _show, db) => {
+      await retireContinuous(cluster);
+      routerOf(db).settings.embedded?.retireBackup?.();
+    });
     return terminal.out(options.json === true ? '{"retired":true}' : 'The cluster expects no continuous backup.');
   }
   if (directory === undefined)
