@@ -1,6 +1,8 @@
 /** The public backup functions. Only this part is loaded with the client. */
 import type { Router } from '../connection/routing.ts';
+import type { Timer } from '../wire/environment.ts';
 import type { BackupInfo, BackupStoreOptions, OpenBackupOptions } from './api-types.ts';
+import { flushedVersions } from './flushed.ts';
 import { loadApi } from './load-api.ts';
 
 type Api = Awaited<ReturnType<typeof loadApi>>;
@@ -31,8 +33,14 @@ export async function openWithBackup(
   }
 }
 
-/** What `close` must wait for, if anything. */
-const lastChecks = new WeakMap<Router, () => Promise<unknown> | undefined>();
+interface Watch {
+  /** What `close` must wait for, if anything. */
+  checkLast(): Promise<unknown> | undefined;
+  /** They stay until the router has closed, because a write can be acknowledged until then. */
+  readonly exitHooks: (Timer | undefined)[];
+}
+
+const watches = new WeakMap<Router, Watch>();
 
 /** Less than it takes another machine to take over the lease of a backup that was killed. */
 const watchMs = 5_000;
@@ -49,9 +57,9 @@ const findings = {
 export function watchWrites(router: Router): Router {
   const missesBackup = router.settings.embedded?.missesBackup;
   if (missesBackup === undefined) return router;
-  let [written, settled, hasWarned] = [0, 0, false];
+  let [written, settled, lastChecked, hasWarned] = [0, 0, 0, false];
   let checking: Promise<void> | undefined;
-  const isUnsettled = (): boolean => !hasWarned && settled !== written;
+  const isUnsettled = (): boolean => !hasWarned && written > Math.max(settled, flushedVersions.get(router) ?? 0);
   const warn = (finding: string): void => {
     hasWarned = true;
     router.environment.warn?.(
@@ -81,14 +89,22 @@ export function watchWrites(router: Router): Router {
     await check(false);
     if (!router.closed) router.later(watchMs, () => void watch(), router.environment.background);
   };
+  const checkLast = (): typeof checking => {
+    const version = written;
+    return version === 0 ? undefined : check(true)?.then(() => void (lastChecked = version));
+  };
+  const isUnchecked = (): boolean => lastChecked !== written && isUnsettled();
+  const exitHooks: Watch['exitHooks'] = [];
+  watches.set(router, { checkLast, exitHooks });
   router.onWritten = (version) => {
     const isFirst = written === 0;
     written = Math.max(written, version);
     if (!isFirst) return;
-    // A process that exits cannot ask the node any more.
-    const exit = router.environment.atExit?.(() => isUnsettled() && missesBackup() && warn(findings.unknown));
-    const end = (): undefined => void exit?.cancel();
-    lastChecks.set(router, () => check(true)?.then(end) ?? end());
+    exitHooks.push(
+      router.environment.beforeExit?.(() => isUnchecked() && void checkLast()),
+      // A process that exits cannot ask the node any more.
+      router.environment.atExit?.(() => isUnchecked() && missesBackup() && warn(findings.unknown)),
+    );
     void watch();
   };
   return router;
@@ -97,7 +113,9 @@ export function watchWrites(router: Router): Router {
 /** Ends the router's backups and schedules, and closes it when they have released their locks. */
 export function closeWithBackups(router: Router): Promise<void> {
   const close = (): Promise<void> => (loaded === undefined ? router.close() : loaded.close(router));
-  const closing = lastChecks.get(router)?.()?.then(close) ?? close();
+  const watch = watches.get(router);
+  const closing = watch?.checkLast()?.then(close) ?? close();
+  if (watch !== undefined) return closing.finally(() => watch.exitHooks.forEach((hook) => hook?.cancel()));
   const first = streaming.get(router);
   return first === undefined ? closing : closing.finally(() => closeWithBackups(first));
 }

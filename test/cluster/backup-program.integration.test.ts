@@ -90,3 +90,31 @@ it('a program that exits just after a write warns if the backup is missing, unti
   await (await open(data, { backup: { target: path.join(directory, 'series') }, connectTimeoutMs: 60_000 })).close();
   expect(await warnings('process.exit()')).toHaveLength(1);
 });
+
+it('a program without close does not warn beside a running backup, unless it exits before a flush', async () => {
+  const { directory } = await makeCluster({ nodes: 1 });
+  const [data, target] = [path.join(directory, 'embedded'), path.join(directory, 'series')];
+  await (await open(data, { backup: { target }, connectTimeoutMs: 60_000 })).close();
+  const writer = await open(data, { connectTimeoutMs: 60_000 });
+  onTestFinished(() => writer.close());
+  await writer.backup(target, { continuous: true, intervalMs: 30_000 });
+  await writer.flushBackup();
+  const write = (end: string) =>
+    startProgram(data, `const db = await open(directory, patient); await db.add('a', 1); ${end}`).ended;
+  expect(await write('')).toBe('0');
+  expect(await write('await db.flushBackup(); process.exit()')).toBe('0');
+  expect(await write("await db.flushBackup(); await db.add('a', 1); process.exit()")).toMatch(/could not be confirmed/);
+});
+
+it('close leaves no listener on the process if the first write is acknowledged meanwhile', async () => {
+  const { directory } = await makeCluster({ nodes: 1 });
+  const program = `
+    const db = await open(directory, patient);
+    await db.backup(directory + '-series', { continuous: true });
+    const listeners = () => process.listenerCount('exit') + process.listenerCount('beforeExit');
+    const [before, closing] = [listeners(), db.close()];
+    await db.add('a', 1);
+    await closing;
+    process.exit(listeners() > before ? 1 : 0);`;
+  expect(await startProgram(path.join(directory, 'embedded'), program).ended).toBe('0');
+});
