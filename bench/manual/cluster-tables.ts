@@ -120,9 +120,9 @@ export const readMostly: Table<ApplicationReport> = {
   sections: [
     {
       name: 'read-mostly',
-      command: 'read-mostly --target versioned,0.5.0,serializable --rounds 4 --seconds 8 --steady-seconds 20',
+      command: 'read-mostly --target versioned,serializable --rounds 4 --seconds 8 --steady-seconds 40',
       trial: '--rounds 1 --seconds 1 --warm-up 0 --steady-seconds 1 --subscribers 200',
-      seconds: 260,
+      seconds: 200,
     },
   ],
   text: ([report]) => applicationText('register', report),

@@ -22,7 +22,7 @@ import { comparePages, type Part } from './verify-pages.ts';
 import type { LeafRange } from '../formats/blocks/leaf-ranges.ts';
 import { digestAt } from '../formats/blocks/leaves.ts';
 import { addNames, fieldsOf } from '../wire/messages/fields.ts';
-import { nameIn } from '../wire/messages/large-leaves.ts';
+import { nameIn } from '../wire/messages/repair/large-leaves.ts';
 import { each } from '../wire/messages/flat.ts';
 import { AuditFact, Tag, type Audited, type AuditedKeys, type Message, type StatusIs } from '../wire/messages/messages.ts';
 import { isReserved } from '../wire/placement/reserved-keys.ts';

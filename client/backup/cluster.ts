@@ -15,7 +15,7 @@ import { prefixesKey, restoreKey } from '../formats/ledger/rows.ts';
 import { addNames } from '../wire/messages/fields.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import { limits } from '../wire/limits.ts';
-import { levelOfBackupBlocks } from '../wire/messages/backup-messages.ts';
+import { levelOfBackupBlocks } from '../wire/messages/backup/backup-messages.ts';
 import { unpackRows } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import { levelOfBackupRecord, type BackupStatus } from '../wire/messages/survey.ts';

@@ -4,7 +4,7 @@ import { follow, unfollow } from '../connection/signals.ts';
 import { checkOptions, timeoutMsOf, type OperationOptions } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
-import { flushStateOf, type FlushState } from '../wire/messages/backup-records.ts';
+import { flushStateOf, type FlushState } from '../wire/messages/backup/backup-records.ts';
 import { addNames } from '../wire/messages/fields.ts';
 import { Tag, type StatusIs } from '../wire/messages/messages.ts';
 import type { BackupStatus } from '../wire/messages/survey.ts';

@@ -1,5 +1,5 @@
 /** The option `backup` of `open`: waits for the series, restores it into an empty database, and then streams. */
-import { refusalIn } from '../wire/messages/backup-records.ts';
+import { refusalIn } from '../wire/messages/backup/backup-records.ts';
 import { BackupFault } from './fault.ts';
 import { restoreAtOpen } from './restore/at-open.ts';
 import type { Job } from './run.ts';

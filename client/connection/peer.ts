@@ -21,7 +21,7 @@ import {
 import type { Value } from '../wire/messages/transaction.ts';
 import type { Message, Points, StatusIs, Values, ViewIs } from '../wire/messages/messages.ts';
 import type { AuditLogPage } from '../wire/messages/audit-log-messages.ts';
-import type { BackupAnswer } from '../wire/messages/backup-messages.ts';
+import type { BackupAnswer } from '../wire/messages/backup/backup-messages.ts';
 import type { LedgerAnswer } from '../wire/messages/ledger-messages.ts';
 import type { SpaceIs } from '../wire/messages/space-messages.ts';
 import type { Ranged } from '../wire/messages/range-messages.ts';

@@ -10,7 +10,7 @@
  */
 import { positionOf, spanOf } from '../../client/formats/blocks/leaf-ranges.ts';
 import { addNames } from '../../client/wire/messages/fields.ts';
-import { nameIn } from '../../client/wire/messages/large-leaves.ts';
+import { nameIn } from '../../client/wire/messages/repair/large-leaves.ts';
 import { AuditFact, Tag, type Audit, type AuditKeys, type Heal, type MessageOf } from '../../client/wire/messages/messages.ts';
 import { isReserved } from '../../client/wire/placement/reserved-keys.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';

@@ -6,7 +6,7 @@
  */
 import { each } from '../../client/wire/messages/flat.ts';
 import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
-import { versionsPerRequestMax } from '../../client/wire/messages/repair-messages.ts';
+import { versionsPerRequestMax } from '../../client/wire/messages/repair/repair-messages.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { History } from '../store/history/history.ts';

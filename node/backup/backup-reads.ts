@@ -15,9 +15,9 @@ import {
   type BackupRows,
   type ScannedBlock,
   type UnscannedBlock,
-} from '../../client/wire/messages/backup-messages.ts';
+} from '../../client/wire/messages/backup/backup-messages.ts';
 import { addNames, fieldsOf, namesOf } from '../../client/wire/messages/fields.ts';
-import { nameIn } from '../../client/wire/messages/large-leaves.ts';
+import { nameIn } from '../../client/wire/messages/repair/large-leaves.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import { TransientMap } from '../../client/wire/transient.ts';
 import type { Client } from '../commit/client.ts';

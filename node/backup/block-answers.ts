@@ -5,9 +5,9 @@
 import { leafDigestBytes } from '../../client/formats/blocks/leaves.ts';
 import { packDigests, unpackDigests } from '../../client/formats/blocks/packed-digests.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
-import type { ScanLeaves, ScanRows } from '../../client/wire/messages/backup-messages.ts';
+import type { ScanLeaves, ScanRows } from '../../client/wire/messages/backup/backup-messages.ts';
 import { addNames } from '../../client/wire/messages/fields.ts';
-import { nameIn } from '../../client/wire/messages/large-leaves.ts';
+import { nameIn } from '../../client/wire/messages/repair/large-leaves.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import { formatTxnId, type TxnId, type Version } from '../../client/wire/messages/transaction.ts';
 import { endOfKeys } from '../../client/wire/placement/key-range.ts';

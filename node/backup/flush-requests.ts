@@ -2,7 +2,7 @@
  * Connects the callers of `db.flushBackup` with the process that writes the backup. Both sides poll, and the node
  * answers a poll as soon as there is news. A system key takes a request to the node that the writer polls.
  */
-import { flushStateOf } from '../../client/wire/messages/backup-records.ts';
+import { flushStateOf } from '../../client/wire/messages/backup/backup-records.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import type { Version } from '../../client/wire/messages/transaction.ts';
 import { reservedKey } from '../../client/wire/placement/reserved-keys.ts';

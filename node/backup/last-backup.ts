@@ -1,5 +1,5 @@
 /** What backups and restores report about themselves. System keys take it to every node. */
-import { parseRecord } from '../../client/wire/messages/backup-record.ts';
+import { parseRecord } from '../../client/wire/messages/backup/backup-record.ts';
 import { uint } from '../../client/wire/messages/field-types.ts';
 import { namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';

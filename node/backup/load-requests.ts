@@ -12,7 +12,7 @@ import {
   type LoadBlock,
   type LoadState,
   type SetLoadMark,
-} from '../../client/wire/messages/backup-messages.ts';
+} from '../../client/wire/messages/backup/backup-messages.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import { levelOfSchemaVersions } from '../../client/wire/messages/space-messages.ts';
 import type { Version } from '../../client/wire/messages/transaction.ts';

@@ -3,7 +3,7 @@
  * series over (docs/how-backups-work.md). The node does this, so that it holds for every process.
  */
 import type { Clock } from '../../client/wire/environment.ts';
-import { refusalIn } from '../../client/wire/messages/backup-records.ts';
+import { refusalIn } from '../../client/wire/messages/backup/backup-records.ts';
 import { addNames, fieldsOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import type { BackupRecord, BackupStatus, StreamReport } from '../../client/wire/messages/survey.ts';

@@ -11,9 +11,9 @@ import {
 import { TransferSize } from '../../formats/blocks/transfer-size.ts';
 import { emptyBlock, type Blocks } from '../../formats/blocks/merge.ts';
 import { digestCountOf, packDigests, unpackDigests } from '../../formats/blocks/packed-digests.ts';
-import type { BackupBlock } from '../../wire/messages/backup-messages.ts';
+import type { BackupBlock } from '../../wire/messages/backup/backup-messages.ts';
 import { addNames, fieldsOf, type Fields } from '../../wire/messages/fields.ts';
-import { nameIn, rangesPerRequestMax } from '../../wire/messages/large-leaves.ts';
+import { nameIn, rangesPerRequestMax } from '../../wire/messages/repair/large-leaves.ts';
 import { Tag, type Message } from '../../wire/messages/messages.ts';
 import type { Key, Version } from '../../wire/messages/transaction.ts';
 import type { NodeCalls } from '../node-calls.ts';

@@ -5,7 +5,7 @@ import { decodeMark, type LoadingMark } from '../../formats/blocks/loading-mark.
 import { emptyBlock } from '../../formats/blocks/merge.ts';
 import { firstLeaves, packDigests } from '../../formats/blocks/packed-digests.ts';
 import { DtpError } from '../../wire/errors.ts';
-import type { LoadState } from '../../wire/messages/backup-messages.ts';
+import type { LoadState } from '../../wire/messages/backup/backup-messages.ts';
 import { fieldsOf, type Fields } from '../../wire/messages/fields.ts';
 import { Tag } from '../../wire/messages/messages.ts';
 import type { Version } from '../../wire/messages/transaction.ts';

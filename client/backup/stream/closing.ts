@@ -1,5 +1,5 @@
 /** Stores the last changes of a continuous backup that is about to stop, for as long as that makes progress. */
-import { refusalIn } from '../../wire/messages/backup-records.ts';
+import { refusalIn } from '../../wire/messages/backup/backup-records.ts';
 import { TargetBusy, TargetFault } from '../fault.ts';
 import { backupLease, streamLease } from '../s3/lease.ts';
 import type { Target } from '../target.ts';

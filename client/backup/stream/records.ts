@@ -1,6 +1,6 @@
 /** What a database knows about its backups. It keeps that in a system key, which every copy of its data has too. */
 import { DtpError } from '../../wire/errors.ts';
-import { drillPrefix } from '../../wire/messages/backup-records.ts';
+import { drillPrefix } from '../../wire/messages/backup/backup-records.ts';
 import { addNames } from '../../wire/messages/fields.ts';
 import { Tag } from '../../wire/messages/messages.ts';
 import { streamLagMsMax, type BackupRecord, type ClockNote, type StreamReport } from '../../wire/messages/survey.ts';

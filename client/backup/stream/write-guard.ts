@@ -1,5 +1,5 @@
 /** Stops the writes of a database that `open` protects, once another database has taken its series over. */
-import { refusalIn } from '../../wire/messages/backup-records.ts';
+import { refusalIn } from '../../wire/messages/backup/backup-records.ts';
 import type { RawCluster } from '../cluster.ts';
 import { TargetBusy } from '../fault.ts';
 import { streamLease } from '../s3/lease.ts';

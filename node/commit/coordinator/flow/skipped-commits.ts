@@ -1,6 +1,6 @@
 /** The commits that a coordinator has left one replica out of, and has not told it of (anti-entropy/gaps.ts). */
 import { Tag, type MessageOf } from '../../../../client/wire/messages/messages.ts';
-import { skippedVersionsMax } from '../../../../client/wire/messages/repair-messages.ts';
+import { skippedVersionsMax } from '../../../../client/wire/messages/repair/repair-messages.ts';
 import type { Version } from '../../../../client/wire/messages/transaction.ts';
 
 export class SkippedCommits {

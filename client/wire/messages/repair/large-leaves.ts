@@ -2,10 +2,10 @@
  * The names that extend the messages of backups and of verification for large leaves (PROTOCOL.md).
  * Nodes use them from feature level 6 on. The grammar does not validate names, so these functions do.
  */
-import { atMost, check, flat, key, orNull, uint, type Check } from './field-types.ts';
-import { namesOf } from './fields.ts';
-import type { Message } from './messages.ts';
-import type { Key, Version } from './transaction.ts';
+import { atMost, check, flat, key, orNull, uint, type Check } from '../field-types.ts';
+import { namesOf } from '../fields.ts';
+import type { Message } from '../messages.ts';
+import type { Key, Version } from '../transaction.ts';
 
 type Range = readonly [after: Key | null, until: Key | null];
 

@@ -1,6 +1,6 @@
 /** What clients and nodes conclude from the records of continuous backups. */
-import type { BackupRecord, BackupStatus } from './survey.ts';
-import type { Version } from './transaction.ts';
+import type { BackupRecord, BackupStatus } from '../survey.ts';
+import type { Version } from '../transaction.ts';
 
 /** Stands before the `source` of a drill. */
 export const drillPrefix = 'drill:';

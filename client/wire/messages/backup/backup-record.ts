@@ -1,6 +1,6 @@
 /** Validates the record that a continuous backup sends with `backupTaken`. */
-import { uint } from './field-types.ts';
-import type { BackupRecord } from './survey.ts';
+import { uint } from '../field-types.ts';
+import type { BackupRecord } from '../survey.ts';
 
 const lengthMax = 4_000;
 

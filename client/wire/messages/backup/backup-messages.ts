@@ -1,6 +1,6 @@
 /** The messages for backups and bulk loads (PROTOCOL.md, *Backups and bulk loads*). They need feature level 3. */
-import { digestCountOf, isPackedDigests } from '../../formats/blocks/packed-digests.ts';
-import * as field from './field-types.ts';
+import { digestCountOf, isPackedDigests } from '../../../formats/blocks/packed-digests.ts';
+import * as field from '../field-types.ts';
 
 const { message, request, deadlineMs, epoch, partitions } = field;
 const { bool, bytes, check, flat, key, name, orNull, text, uint } = field;

@@ -1,6 +1,6 @@
 /** Between nodes, from feature level 6 on: anti-entropy by change log and by segments (PROTOCOL.md, *Anti-entropy*). */
-import { limits } from '../limits.ts';
-import { atMost, bool, bytes, check, flat, key, message, orNull, request, uint } from './field-types.ts';
+import { limits } from '../../limits.ts';
+import { atMost, bool, bytes, check, flat, key, message, orNull, request, uint } from '../field-types.ts';
 
 export const levelOfRepairMessages = 6;
 /** The most ranges that one request may name. */
