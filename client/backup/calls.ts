@@ -55,7 +55,7 @@ const findings = {
  * any moment, so it checks at the first write, regularly from then on, and at `close` or the exit of the process.
  */
 export function watchWrites(router: Router): Router {
-  const missesBackup = router.settings.embedded?.missesBackup;
+  const { missesBackup, hasHadBackup } = router.settings.embedded ?? {};
   if (missesBackup === undefined) return router;
   let [written, settled, lastChecked, hasWarned] = [0, 0, 0, false];
   let checking: Promise<void> | undefined;
@@ -85,10 +85,6 @@ export function watchWrites(router: Router): Router {
     hasWarned = false;
     return undefined;
   };
-  const watch = async (): Promise<void> => {
-    await check(false);
-    if (!router.closed) router.later(watchMs, () => void watch(), router.environment.background);
-  };
   const checkLast = (): typeof checking => {
     const version = written;
     return version === 0 ? undefined : check(true)?.then(() => void (lastChecked = version));
@@ -96,16 +92,21 @@ export function watchWrites(router: Router): Router {
   const isUnchecked = (): boolean => lastChecked !== written && isUnsettled();
   const exitHooks: Watch['exitHooks'] = [];
   watches.set(router, { checkLast, exitHooks });
+  const watch = async (): Promise<void> => {
+    // A program without backups gets no listener on its process.
+    if (exitHooks.length === 0 && hasHadBackup?.() === true)
+      exitHooks.push(
+        router.environment.beforeExit?.(() => isUnchecked() && void checkLast()),
+        // A process that exits cannot ask the node any more.
+        router.environment.atExit?.(() => isUnchecked() && missesBackup() && warn(findings.unknown)),
+      );
+    await check(false);
+    if (!router.closed) router.later(watchMs, () => void watch(), router.environment.background);
+  };
   router.onWritten = (version) => {
     const isFirst = written === 0;
     written = Math.max(written, version);
-    if (!isFirst) return;
-    exitHooks.push(
-      router.environment.beforeExit?.(() => isUnchecked() && void checkLast()),
-      // A process that exits cannot ask the node any more.
-      router.environment.atExit?.(() => isUnchecked() && missesBackup() && warn(findings.unknown)),
-    );
-    void watch();
+    if (isFirst) void watch();
   };
   return router;
 }

@@ -63,7 +63,9 @@ export interface Attachment {
   readonly hasUnprotected?: () => boolean;
   /** Only with `isProtected`: `open` has succeeded, so the backup guards the directory's writes and reports its problems. */
   readonly onProtected?: () => void;
-  /** Whether the directory has been opened with a backup, and no such handle is open. One that is still opening does not count. */
+  /** Whether the directory has been opened with a backup that is not retired. */
+  readonly hasHadBackup?: () => boolean;
+  /** Whether it has, and no such handle is open. One that is still opening does not count. */
   readonly missesBackup?: () => boolean;
   /** The backup has ended for good, so `missesBackup` is false until the directory is opened with one again. */
   readonly retireBackup?: () => void;

@@ -43,6 +43,7 @@ export function markProtection(attachment: Attachment, directory: string, isProt
     isProtected
       ? { hasUnprotected: () => isHeld(without), onProtected: share }
       : {
+          hasHadBackup: () => existsSync(withBackup),
           missesBackup: () => existsSync(withBackup) && !isHeld(withBackup),
           retireBackup: () => attempt(() => lockFile(withBackup)?.release({ remove: true })),
         },
