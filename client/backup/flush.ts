@@ -7,7 +7,7 @@ import { limits } from '../wire/limits.ts';
 import { flushStateOf, type FlushState } from '../wire/messages/backup/backup-records.ts';
 import { addNames } from '../wire/messages/fields.ts';
 import { Tag, type StatusIs } from '../wire/messages/messages.ts';
-import type { BackupStatus } from '../wire/messages/survey.ts';
+import type { BackupRecord, BackupStatus } from '../wire/messages/survey.ts';
 import { RawCluster } from './cluster.ts';
 import { flushedVersions } from './flushed.ts';
 
@@ -73,9 +73,13 @@ export async function coverageOf(router: Router, version: number): Promise<Cover
   const { flush, backup } = answer as { flush?: FlushState; backup?: BackupStatus };
   const state = flush ?? flushStateOf(backup, version);
   if (state !== 'waiting') return state;
-  // The report of an open handle has then outlived its process.
-  const hasWriter = backup?.records?.some(({ report }) => report?.isWriting === true && report.isOpen !== true);
-  return hasWriter === true ? 'pending' : 'unstored';
+  return backup?.records?.some(hasWriter) === true ? 'pending' : 'unstored';
+}
+
+function hasWriter({ report }: BackupRecord): boolean {
+  // The report of an open handle has outlived its process, because no handle holds the lock.
+  if (!report || report.isOpen === true || report.isSilent === true) return false;
+  return report.isWriting || report.awaitsKey === true;
 }
 
 /** The calls that arrive during one round share the next, so any number of them costs one request at a time. */

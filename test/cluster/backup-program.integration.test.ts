@@ -4,9 +4,11 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import path from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { RawCluster } from '../../client/backup/cluster.ts';
 import { connect, open, verifyBackups, type Database } from '../../client/index.ts';
+import { routerOf } from '../../client/router-of.ts';
 import { start as startProgram } from './embedded-programs.ts';
-import { runDtp, useClusters, type TestCluster } from './harness.ts';
+import { eventually, runDtp, useClusters, type TestCluster } from './harness.ts';
 
 const makeCluster = useClusters();
 
@@ -104,6 +106,31 @@ it('a program without close does not warn beside a running backup, unless it exi
   expect(await write('')).toBe('0');
   expect(await write('await db.flushBackup(); process.exit()')).toBe('0');
   expect(await write("await db.flushBackup(); await db.add('a', 1); process.exit()")).toMatch(/could not be confirmed/);
+});
+
+it.each([
+  ['running', 0],
+  ['stopped', 1],
+])('a backup that has waited for the first key and is %s causes %i warnings', async (state, count) => {
+  const { directory } = await makeCluster({ nodes: 1 });
+  const [data, target] = [path.join(directory, 'embedded'), path.join(directory, 'series')];
+  await (await open(data, { backup: { target }, connectTimeoutMs: 60_000 })).close();
+  const [writer, plain] = [
+    await open(data, { connectTimeoutMs: 60_000 }),
+    await open(data, { connectTimeoutMs: 60_000 }),
+  ];
+  onTestFinished(() => writer.close());
+  const schedule = await writer.backup(target, { continuous: true, intervalMs: 30_000 });
+  await eventually('the backup has released its lock', async () => {
+    const [{ records }] = await new RawCluster(routerOf(writer), {}).backupStatus();
+    return records.every(({ report }) => !report.isWriting);
+  });
+  if (state === 'stopped') await schedule.stop();
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  await plain.add('a', 1);
+  await plain.close();
+  expect(warn.mock.calls.filter(([text]) => String(text).includes('continuous backup, which'))).toHaveLength(count);
 });
 
 it('close leaves no listener on the process if the first write is acknowledged meanwhile', async () => {

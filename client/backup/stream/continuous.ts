@@ -188,6 +188,7 @@ export class Continuous {
         .catch((cause: unknown) => this.#review(cluster, monitor, cause))
         .catch((cause: unknown) => cause);
       if (target.signal.aborted) return;
+      if (!(error instanceof StillBlank)) monitor.awaitsKey = false;
       if (error instanceof Reserved) {
         await target.sleep(error.waitMs);
         continue;
@@ -269,6 +270,7 @@ export class Continuous {
           .catch(async (error: unknown) => {
             target.signal.throwIfAborted();
             if (error instanceof RunEnded) return;
+            monitor.awaitsKey = error instanceof StillBlank && !this.#isStopping;
             if (!isTransient(error, this.hasSucceeded) && !(error instanceof TargetBusy && monitor.isWriting))
               throw error;
             if (!(error instanceof TargetBusy)) this.#onError(error, retryMs.failed);
@@ -303,7 +305,7 @@ export class Continuous {
         cluster.calls.router.environment.warn?.(warning);
       }
       [monitor.isWriting, monitor.isReporting, monitor.problem, this.#last] = [true, true, undefined, undefined];
-      monitor.lease = each.target.lease;
+      [monitor.lease, monitor.awaitsKey] = [each.target.lease, false];
       const records = await monitor.look();
       await this.#guard?.onOwner(cluster, records);
       await monitor.report();

@@ -37,6 +37,8 @@ const severeMs = 5_000;
 export class Monitor {
   /** Whether this process has the lock, and has not begun to stop. */
   isWriting = false;
+  /** See `StreamReport.awaitsKey`. */
+  awaitsKey = false;
   /** False while the target may be a mistake, which must not leave an alert under its name. */
   isReporting = false;
   /** Why no run is going, if that will not pass by itself in a moment. */
@@ -170,10 +172,9 @@ export class Monitor {
       const words = { target: path.slice(-500), ...(problem !== undefined && { problem: problem.slice(0, 1_000) }) };
       const { lagMsMax, sender, isOpen } = this.#options;
       const permit = this.#permit?.next(this.lease, () => void this.report().catch(() => {}));
-      const [report, lease] = [
-        { lagMs, lagMsMax, sender, isWriting, ...words, ...(permit && { permit }), ...(isOpen() && { isOpen: true }) },
-        this.lease?.id,
-      ];
+      const flags = { isWriting, ...(isOpen() && { isOpen: true }), ...(this.awaitsKey && { awaitsKey: true }) };
+      const report = { lagMs, lagMsMax, sender, ...flags, ...words, ...(permit && { permit }) };
+      const lease = this.lease?.id;
       this.#reported = { atMs: nowMs, state: this.#state };
       const record = { name, report, ...(facts && { facts }), ...(lease !== undefined && { lease }) };
       // A valid lease rules out a rival, whatever another process has seen.
@@ -188,7 +189,8 @@ export class Monitor {
 
   get #state(): string {
     const { lagMsMax, isOpen } = this.#options;
-    return `${this.lagMs > lagMsMax} ${this.isWriting} ${this.problem} ${this.#permit === undefined} ${isOpen()}`;
+    const { lagMs, isWriting, awaitsKey, problem } = this;
+    return `${lagMs > lagMsMax} ${isWriting} ${awaitsKey} ${problem} ${this.#permit === undefined} ${isOpen()}`;
   }
 
   async #firstChange(line: string, since: Version | undefined, upTo: Version): Promise<Version | null> {

@@ -62,6 +62,8 @@ export interface StreamReport {
   readonly isWriting: boolean;
   /** The sender is a handle of the directory with the option `backup`, whose `open` has succeeded. */
   readonly isOpen?: boolean;
+  /** The sender has released the lock because the database is empty, and takes it again at the first write. */
+  readonly awaitsKey?: boolean;
   /** Why the changes are not being stored. */
   readonly problem?: string;
   /** Only from a backup that `open` has started on an embedded database. */
