@@ -60,9 +60,9 @@ export class LoadReport {
 
   /** A link may also have become longer, so the steady part of its round trip does not count. */
   get isLinkSaturated(): boolean {
-    const { peer } = this.#bottleneck;
+    const { peer, ms } = this.#bottleneck;
     const session = peer === null ? null : this.#options.records.get(peer)!.session;
-    return session !== null && session.roundTripMs - session.distance[0] > saturated.ms;
+    return session !== null && Math.min(ms, session.roundTripMs - session.distance[0]) > saturated.ms;
   }
 
   tick(): void {
@@ -89,7 +89,7 @@ export class LoadReport {
       return [
         { resource: 'processor', node: id, peer: null, ms: busyMs },
         { resource: 'disk', node: id, peer: null, ms: session.delays.get(id)?.[1] ?? 0 },
-        { resource: 'link', node: topology.self, peer: id, ms: queueMs - busyMs - processor.ms },
+        { resource: 'link', node: topology.self, peer: id, ms: queueMs - busyMs - lagFactor * session.ownLagMs },
       ];
     });
     const disk: Suspect = {

@@ -34,6 +34,8 @@ export class Heartbeat {
   readonly distance: DelayEstimate;
   /** Of this process, at its latest heartbeat. */
   lagMs = 0;
+  /** Smoothed over the same answers as `roundTripMs`, so that it explains a part of that for equally long. */
+  ownLagMs = 0;
   lastRoundTripMs = 0;
   /** When each unanswered heartbeat was sent, oldest first. */
   readonly #unanswered: number[] = [];
@@ -131,6 +133,8 @@ export class Heartbeat {
     if (sampleMs >= 0 && sampleMs <= limits.deadlineMsMax) {
       this.distance.add(sampleMs, nowMs, this.lagMs + peerLagMs);
       this.#roundTripMs = this.#roundTripMs === 0 ? sampleMs : this.#roundTripMs + (sampleMs - this.#roundTripMs) / 8;
+      // After a pause, the answer can be read before the late timer has fired.
+      this.ownLagMs += (Math.max(this.lagMs, lagOf(nowMs - this.#timerSetForMs)) - this.ownLagMs) / 8;
     }
     this.#awaited.get(this.#answered)?.();
     this.#awaited.delete(this.#answered);

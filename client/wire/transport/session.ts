@@ -235,6 +235,11 @@ export class Session {
     return this.#heartbeat?.roundTripMs ?? 0;
   }
 
+  /** How late this process's timers have recently been, on average. */
+  get ownLagMs(): number {
+    return this.#heartbeat?.ownLagMs ?? 0;
+  }
+
   get lastRoundTripMs(): number {
     return this.#heartbeat?.lastRoundTripMs ?? 0;
   }
