@@ -23,9 +23,9 @@ import type {
   RestoreResult,
 } from './api-types.ts';
 import { RawCluster } from './cluster.ts';
+import { coverageOf, type Coverage } from './coverage.ts';
 import { DiskFolder, temporaryDirectory } from './disk-folder.ts';
 import { BackupFault, TargetBusy, TargetFault, unlessDamaged } from './fault.ts';
-import { coverageOf, type Coverage } from './flush.ts';
 import { infoOf, inspectAll } from './inspect.ts';
 import { closeForOpen } from './restore/at-open.ts';
 import { restoreFrom } from './restore/cluster.ts';

@@ -6,8 +6,8 @@ import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { flushStateOf, type FlushState } from '../wire/messages/backup/backup-records.ts';
 import { addNames } from '../wire/messages/fields.ts';
-import { Tag, type StatusIs } from '../wire/messages/messages.ts';
-import type { BackupRecord, BackupStatus } from '../wire/messages/survey.ts';
+import { Tag } from '../wire/messages/messages.ts';
+import type { BackupStatus } from '../wire/messages/survey.ts';
 import { RawCluster } from './cluster.ts';
 import { flushedVersions } from './flushed.ts';
 
@@ -16,12 +16,8 @@ type Caller = (error?: Error) => void;
 
 /** The calls that are waiting, while there are any. */
 const callersOf = new WeakMap<Router, Set<Caller>>();
-/** Their user may not read the status, and waits for a flush instead. Each refusal would add an entry to the audit log. */
-const lacksStatus = new WeakSet<Router>();
 /** A node before 0.6.0 answers at once, with its status. */
 const pollMs = 200;
-/** `close` waits for `coverageOf`. */
-const checkMs = 5_000;
 const committed = 'The writes are committed, but';
 const refusals = {
   absent: ['no-backup', 'the database has no continuous backup. Open it with the option backup.'],
@@ -53,33 +49,6 @@ export function flushBackup(router: Router, options: OperationOptions | undefine
     callers.add(end);
     if (!callersOf.has(router)) void serve(router, callers);
   });
-}
-
-/** A version that the continuous backup lacks is `pending` while a process writes that backup, and else `unstored`. */
-export type Coverage = Exclude<FlushState, 'waiting'> | 'pending' | 'unstored';
-
-/** Only while no handle with the option `backup` has the directory open. */
-export async function coverageOf(router: Router, version: number): Promise<Coverage> {
-  const { calls } = new RawCluster(router, { timeoutMs: checkMs });
-  const ask = (names: { backup: true } | { flush: number }): Promise<StatusIs> =>
-    calls.askAny(0, (request) => addNames([Tag.status, request], names), Tag.statusIs);
-  const [, , answer] = await ask(lacksStatus.has(router) ? { flush: version } : { backup: true }).catch(
-    (error: unknown) => {
-      if (!(error instanceof DtpError) || error.code !== 'not-allowed' || lacksStatus.has(router)) throw error;
-      lacksStatus.add(router);
-      return ask({ flush: version });
-    },
-  );
-  const { flush, backup } = answer as { flush?: FlushState; backup?: BackupStatus };
-  const state = flush ?? flushStateOf(backup, version);
-  if (state !== 'waiting') return state;
-  return backup?.records?.some(hasWriter) === true ? 'pending' : 'unstored';
-}
-
-function hasWriter({ report }: BackupRecord): boolean {
-  // The report of an open handle has outlived its process, because no handle holds the lock.
-  if (!report || report.isOpen === true || report.isSilent === true) return false;
-  return report.isWriting || report.awaitsKey === true;
 }
 
 /** The calls that arrive during one round share the next, so any number of them costs one request at a time. */

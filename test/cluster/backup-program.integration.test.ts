@@ -111,6 +111,7 @@ it('a program without close does not warn beside a running backup, unless it exi
 it.each([
   ['running', 0],
   ['stopped', 1],
+  ['cancelled', 1],
 ])('a backup that has waited for the first key and is %s causes %i warnings', async (state, count) => {
   const { directory } = await makeCluster({ nodes: 1 });
   const [data, target] = [path.join(directory, 'embedded'), path.join(directory, 'series')];
@@ -120,12 +121,14 @@ it.each([
     await open(data, { connectTimeoutMs: 60_000 }),
   ];
   onTestFinished(() => writer.close());
-  const schedule = await writer.backup(target, { continuous: true, intervalMs: 30_000 });
+  const cancel = new AbortController();
+  const schedule = await writer.backup(target, { continuous: true, intervalMs: 30_000, signal: cancel.signal });
   await eventually('the backup has released its lock', async () => {
     const [{ records }] = await new RawCluster(routerOf(writer), {}).backupStatus();
-    return records.every(({ report }) => !report.isWriting);
+    return records.some(({ report }) => report?.awaitsKey);
   });
-  if (state === 'stopped') await schedule.stop();
+  if (state === 'cancelled') cancel.abort();
+  if (state !== 'running') await schedule.stop();
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
   await plain.add('a', 1);
@@ -135,6 +138,8 @@ it.each([
 
 it('close leaves no listener on the process if the first write is acknowledged meanwhile', async () => {
   const { directory } = await makeCluster({ nodes: 1 });
+  const data = path.join(directory, 'embedded');
+  await (await open(data, { backup: { target: `${data}-series` }, connectTimeoutMs: 60_000 })).close();
   const program = `
     const db = await open(directory, patient);
     await db.backup(directory + '-series', { continuous: true });
@@ -143,5 +148,6 @@ it('close leaves no listener on the process if the first write is acknowledged m
     await db.add('a', 1);
     await closing;
     process.exit(listeners() > before ? 1 : 0);`;
-  expect(await startProgram(path.join(directory, 'embedded'), program).ended).toBe('0');
+  // A slow start of the backup prints a warning.
+  expect(await startProgram(data, program).ended).toMatch(/^0( |$)/);
 });

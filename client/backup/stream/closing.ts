@@ -135,10 +135,6 @@ export class Closing {
     const hasTried = last !== undefined && last.atMs >= this.#beganMs;
     this.#isStored =
       isDrill || (monitor.isStandby ? hasTried && last.error instanceof TargetBusy : !monitor.hasUnstored);
-    if (this.#isStored && monitor.awaitsKey) {
-      monitor.awaitsKey = false;
-      await monitor.report();
-    }
     // Without it, a restore only warns.
     if (this.#isStored && !monitor.isStandby) await monitor.signOff().catch(() => {});
     const refusal = refusalIn(all.filter(({ name }) => name === this.#target.name));

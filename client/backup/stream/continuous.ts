@@ -174,6 +174,7 @@ export class Continuous {
         } finally {
           end(undefined);
           await monitoring;
+          await monitor.endWaiting();
           this.#monitor = undefined;
         }
       }),
@@ -254,7 +255,9 @@ export class Continuous {
             ? undefined
             : `The continuous backup is waiting: the process with the lock of ${target.path} does not store this database’s changes.`;
       }
-      const hasChanged = !isStandby && (wasStandby || records?.nextEpoch !== epoch);
+      // Two processes would otherwise pass the lock of an empty database back and forth.
+      const isBlank = error instanceof StillBlank && records?.facts.get(target.name)?.isBlank === true;
+      const hasChanged = !isStandby && !isBlank && (wasStandby || records?.nextEpoch !== epoch);
       if (hasChanged || target.nowMs - beganMs >= (this.#isStopping ? closingPollMs : pauseMs)) return;
       wasStandby = isStandby;
     }
@@ -270,7 +273,7 @@ export class Continuous {
           .catch(async (error: unknown) => {
             target.signal.throwIfAborted();
             if (error instanceof RunEnded) return;
-            monitor.awaitsKey = error instanceof StillBlank && !this.#isStopping;
+            monitor.awaitsKey = error instanceof StillBlank;
             if (!isTransient(error, this.hasSucceeded) && !(error instanceof TargetBusy && monitor.isWriting))
               throw error;
             if (!(error instanceof TargetBusy)) this.#onError(error, retryMs.failed);

@@ -163,8 +163,16 @@ export class Monitor {
     if (this.#hasStoodBy && run !== undefined) await signOff(this.#target.stored, run, this.#options.sender);
   }
 
+  /** Withdraws `awaitsKey`, so that no handle relies on this process any more. */
+  async endWaiting(): Promise<void> {
+    if (!this.awaitsKey) return;
+    this.awaitsKey = false;
+    // The backup's signal has aborted by now.
+    await this.report(undefined, this.#cluster.until(new AbortController().signal));
+  }
+
   /** Stores the lag and the writer's position in the database. Resolves to false if it cannot. */
-  report(finding?: Pick<BackupRecord, 'contest'>): Promise<boolean> {
+  report(finding?: Pick<BackupRecord, 'contest'>, cluster = this.#cluster): Promise<boolean> {
     return this.#reports(async () => {
       const { lagMs, isWriting, problem } = this;
       const { name, path, nowMs } = this.#target;
@@ -179,7 +187,7 @@ export class Monitor {
       const record = { name, report, ...(facts && { facts }), ...(lease !== undefined && { lease }) };
       // A valid lease rules out a rival, whatever another process has seen.
       const verdict = (this.lease?.validForMs ?? 0) > 0 ? { contest: null } : permit && finding;
-      return tryRecord(this.#cluster, { ...record, ...verdict });
+      return tryRecord(cluster, { ...record, ...verdict });
     });
   }
 

@@ -132,9 +132,10 @@ export class Heartbeat {
     // A peer that makes up the instants it echoes must not upset the average.
     if (sampleMs >= 0 && sampleMs <= limits.deadlineMsMax) {
       this.distance.add(sampleMs, nowMs, this.lagMs + peerLagMs);
-      this.#roundTripMs = this.#roundTripMs === 0 ? sampleMs : this.#roundTripMs + (sampleMs - this.#roundTripMs) / 8;
+      const weight = this.#roundTripMs === 0 ? 1 : 1 / 8;
+      this.#roundTripMs += weight * (sampleMs - this.#roundTripMs);
       // After a pause, the answer can be read before the late timer has fired.
-      this.ownLagMs += (Math.max(this.lagMs, lagOf(nowMs - this.#timerSetForMs)) - this.ownLagMs) / 8;
+      this.ownLagMs += weight * (Math.max(this.lagMs, lagOf(nowMs - this.#timerSetForMs)) - this.ownLagMs);
     }
     this.#awaited.get(this.#answered)?.();
     this.#awaited.delete(this.#answered);

@@ -106,3 +106,26 @@ it('a handle whose writes were all stored does not warn, and stops asking the no
   await world.runFor(20_000);
   expect([plain.warnings, ask.mock.calls]).toEqual([[], []]);
 });
+
+it.each([
+  [2, 0],
+  [1, 1],
+])(
+  'after one of %i backups without the lock of the directory has stopped, close gives %i warnings',
+  async (count, warned) => {
+    const scene = await production();
+    const { owner, settle, world } = scene;
+    await owner.close();
+    await owner.boot();
+    const writers = [];
+    while (writers.length < count) {
+      writers.push(await Process.start(scene, owner));
+      await settle(writers.at(-1).open({ isEmbedded: false }));
+    }
+    const plain = await Process.start(scene, owner, { missesBackup: () => true });
+    await world.runFor(6_000);
+    await writers[0].close();
+    await settle(plain.db.add('a', 1).then(() => plain.db.close()));
+    expect(plain.warnings).toHaveLength(warned);
+  },
+);

@@ -341,3 +341,17 @@ it('needs a listing per chunk to resume, and reads in parallel to restore', () =
     expect(requests).toBeLessThan(60 + count / 990);
     expect(await namesInSeries(series)).toHaveLength(1);
   }));
+
+it('two writers begin no further runs while the database is empty, and store its first key', () =>
+  inCluster(async ({ db, raw, sleep }) => {
+    const { series, valuesAt } = store();
+    const first = await startStream(raw, series);
+    await sleep(5_000);
+    const second = await startStream(raw, series);
+    await sleep(15_000);
+    expect((await Catalog.of(series)).runs).toHaveLength(2);
+    await db.set('a', 1);
+    await db.flushBackup();
+    await Promise.all([first.stop(), second.stop()]);
+    expect(await valuesAt()).toEqual([1]);
+  }));
