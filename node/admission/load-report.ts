@@ -84,12 +84,12 @@ export class LoadReport {
     const processor: Suspect = { resource: 'processor', node: topology.self, peer: null, ms: lagFactor * this.#lagMs };
     const others = [...records].flatMap(([id, { session, usualRoundTripMs }]): Suspect[] => {
       if (session === null || !health.isHealthy(id)) return [];
-      const busyMs = lagFactor * session.peerLagMs;
+      const busyMs = lagFactor * session.meanLag.peerMs;
       const queueMs = session.roundTripMs - usualRoundTripMs;
       return [
         { resource: 'processor', node: id, peer: null, ms: busyMs },
         { resource: 'disk', node: id, peer: null, ms: session.delays.get(id)?.[1] ?? 0 },
-        { resource: 'link', node: topology.self, peer: id, ms: queueMs - busyMs - lagFactor * session.ownLagMs },
+        { resource: 'link', node: topology.self, peer: id, ms: queueMs - busyMs - lagFactor * session.meanLag.ownMs },
       ];
     });
     const disk: Suspect = {

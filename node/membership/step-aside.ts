@@ -149,7 +149,7 @@ export class StepAside {
     // Passing the test means something only if this node's links fail it right now, and not because a process is late.
     const [one, other] = this.#others
       .filter(({ session, usualRoundTripMs }) => {
-        const queueMs = session!.lastRoundTripMs - usualRoundTripMs - 2 * (pauseMs + session!.peerLagMs);
+        const queueMs = session!.lastRoundTripMs - usualRoundTripMs - 2 * (pauseMs + session!.meanLag.peerMs);
         return queueMs > testMs / ratio && isMuchSlower(session!.roundTripMs, usualRoundTripMs);
       })
       .sort((a, b) => a.usualRoundTripMs - b.usualRoundTripMs)

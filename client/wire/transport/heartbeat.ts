@@ -34,8 +34,8 @@ export class Heartbeat {
   readonly distance: DelayEstimate;
   /** Of this process, at its latest heartbeat. */
   lagMs = 0;
-  /** Smoothed over the same answers as `roundTripMs`, so that it explains a part of that for equally long. */
-  ownLagMs = 0;
+  /** How late the timers on each side have been. It is smoothed like `roundTripMs`, of which it explains a part. */
+  readonly meanLag = { ownMs: 0, peerMs: 0 };
   lastRoundTripMs = 0;
   /** When each unanswered heartbeat was sent, oldest first. */
   readonly #unanswered: number[] = [];
@@ -134,8 +134,9 @@ export class Heartbeat {
       this.distance.add(sampleMs, nowMs, this.lagMs + peerLagMs);
       const weight = this.#roundTripMs === 0 ? 1 : 1 / 8;
       this.#roundTripMs += weight * (sampleMs - this.#roundTripMs);
+      this.meanLag.peerMs += weight * (peerLagMs - this.meanLag.peerMs);
       // After a pause, the answer can be read before the late timer has fired.
-      this.ownLagMs += weight * (Math.max(this.lagMs, lagOf(nowMs - this.#timerSetForMs)) - this.ownLagMs);
+      this.meanLag.ownMs += weight * (Math.max(this.lagMs, lagOf(nowMs - this.#timerSetForMs)) - this.meanLag.ownMs);
     }
     this.#awaited.get(this.#answered)?.();
     this.#awaited.delete(this.#answered);

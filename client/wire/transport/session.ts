@@ -105,8 +105,6 @@ export class Session {
   /** Each pong says how many requests of the client wait on this side. */
   requests: { readonly queuedCount: number; peerBecameUnhealthy?(): void } | null = null;
   queuedAtPeer = 0;
-  /** How late the peer's timers have recently been, on average. */
-  peerLagMs = 0;
   #sentDelays = noDelays;
   #state: State;
   readonly #environment: Environment;
@@ -235,9 +233,8 @@ export class Session {
     return this.#heartbeat?.roundTripMs ?? 0;
   }
 
-  /** How late this process's timers have recently been, on average. */
-  get ownLagMs(): number {
-    return this.#heartbeat?.ownLagMs ?? 0;
+  get meanLag(): Readonly<Heartbeat['meanLag']> {
+    return this.#heartbeat?.meanLag ?? { ownMs: 0, peerMs: 0 };
   }
 
   get lastRoundTripMs(): number {
@@ -390,7 +387,6 @@ export class Session {
     if (this.peer.role === 'node') this.delays = decodeDelays(delays) ?? this.delays;
     const { queued } = namesOf(pong);
     this.queuedAtPeer = typeof queued === 'number' && queued > 0 ? queued : 0;
-    this.peerLagMs += ((typeof lagMs === 'number' && lagMs > 0 ? lagMs : 0) - this.peerLagMs) / 8;
     this.measurements++;
     this.#heartbeat?.measure(fieldsOf(pong).sentAtMs, nowMs, typeof lagMs === 'number' && lagMs > 0 ? lagMs : 0);
     if (this.isUnhealthy && !wasUnhealthy) this.requests?.peerBecameUnhealthy?.();

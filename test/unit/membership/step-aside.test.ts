@@ -12,7 +12,7 @@ const calm = {
   uselessPercent: 0,
   roundTripMs: 1,
   lastRoundTripMs: 1,
-  peerLagMs: 0,
+  meanLag: { peerMs: 0 },
 };
 const queueing = { isOverloaded: true, busy: 0.3, busyPercent: 20, roundTripMs: 50, lastRoundTripMs: 50 };
 const weak = { busy: 1, isOverloaded: true, busyPercent: 5 };
@@ -57,7 +57,7 @@ it.each([
   ['has one late heartbeat', [{ ...queueing, roundTripMs: 7 }], [false]],
   ['has short queues', [{ ...queueing, roundTripMs: 20, lastRoundTripMs: 20 }], [false]],
   ['reads its links late on a shared processor', [{ ...queueing, lateMs: 20 }], [false]],
-  ['has peers that answer late', [{ ...queueing, peerLagMs: 20 }], [false]],
+  ['has peers that answer late', [{ ...queueing, meanLag: { peerMs: 20 } }], [false]],
   ['is weak for a while', [weak, {}, {}, {}, {}], [true, true, true, true, false]],
   ['stays the busiest without calls', [weak, ...Array(5).fill({ busy: 0.5 })], Array(6).fill(true)],
   ['passes the overload on', [weak, { isOverloadedElsewhere: true, busyPercent: 100 }, weak], [true, false, false]],
