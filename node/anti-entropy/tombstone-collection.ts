@@ -75,8 +75,13 @@ export interface TombstoneCollectionOptions {
 const snapshotAheadMsMax = 100;
 /** By then nearly every transaction from before the timestamp is decided, and to close it disturbs nobody. */
 const closeAfterMsMax = 1_000;
-/** A round that has not ended by then has failed for those partitions for which an answer is missing. A checkpoint has to be waited for. */
-const roundMsMax = 15_000;
+/**
+ * Each answer waits for a checkpoint, which all replicas begin at the same moment. At full speed it would delay every commit, so it keeps
+ * its pauses for this long. That is enough with the default checkpoint interval.
+ */
+const pacedMs = 6_000;
+/** A round that has not ended by then has failed for those partitions for which an answer is missing. */
+const roundMsMax = pacedMs + 15_000;
 /** Partitions of one round; others have their turn in the next. */
 const roundPartitionsMax = 4_096;
 /** Rows that sweeps read in one tick: a few milliseconds. */
@@ -319,7 +324,7 @@ export class TombstoneCollection {
       const answers = sampled.filter(({ partition }) => hasSnapshot(partition));
       for (const { partition } of answers) this.#answered.set(partition, at);
       outbox.send(from, [Tag.barred, at, answers.map(({ partition }) => partition), Buffer.concat(answers.map(({ digest }) => digest))]);
-    }));
+    }), pacedMs);
   }
 
   onCollect(_from: string, [, at, partitions]: Collect): void {

@@ -147,6 +147,6 @@ export class Reporter {
       this.#isCheckpointing = false;
       for (const { partition, epoch } of moves) this.#durable.set(partition, epoch);
       resume();
-    }, isHurried);
+    }, isHurried ? 0 : Infinity);
   }
 }

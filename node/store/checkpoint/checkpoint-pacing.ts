@@ -27,7 +27,7 @@ export class CheckpointPacing {
   readonly #filled: () => number;
   #sliceShare = 1;
   #quickestSliceMs = Infinity;
-  #isUrgent = false;
+  #urgentAtMs = Infinity;
   #beganAtMs = 0;
   #sliceBeganAtMs = 0;
   #pause: { readonly timer: Timer; readonly next: () => void } | null = null;
@@ -44,11 +44,15 @@ export class CheckpointPacing {
     return this.#sliceShare;
   }
 
-  /** A checkpoint begins. If it is urgent there are no pauses. */
-  begin(isUrgent: boolean, lastFlushMs = 0): void {
-    this.#sliceShare = !isUrgent && lastFlushMs > smallSlices.afterFlushMs ? smallSlices.shareMin : 1;
+  get #isUrgent(): boolean {
+    return this.#runtime.clock.monotonicMs() >= this.#urgentAtMs;
+  }
+
+  /** A checkpoint begins. From `urgentAtMs` on, it starts no pause. */
+  begin(urgentAtMs: number, lastFlushMs = 0): void {
+    this.#urgentAtMs = urgentAtMs;
+    this.#sliceShare = !this.#isUrgent && lastFlushMs > smallSlices.afterFlushMs ? smallSlices.shareMin : 1;
     this.#quickestSliceMs = Infinity;
-    this.#isUrgent = isUrgent;
     this.#beganAtMs = this.#runtime.clock.monotonicMs();
     this.#sliceBeganAtMs = this.#beganAtMs;
   }
@@ -74,9 +78,10 @@ export class CheckpointPacing {
     this.#sliceShare = Math.max(smallSlices.shareMin, this.#sliceShare * (mayGrow ? 2 : 0.5));
   }
 
-  /** Somebody waits for the end of this checkpoint. */
-  hurry(): void {
-    this.#isUrgent = true;
+  /** A caller waits for the end of this checkpoint, and accepts pauses only until `atMs`. */
+  hurry(atMs: number): void {
+    this.#urgentAtMs = Math.min(this.#urgentAtMs, atMs);
+    if (!this.#isUrgent) return;
     const pause = this.#pause;
     this.cancel();
     pause?.next();

@@ -39,8 +39,8 @@ export class CheckpointSchedule {
   #state: 'new' | 'none' | 'asked' | 'running' | 'held' = 'new';
   /** None but a last one may begin. */
   #isEnding = false;
-  /** The next one is written without pauses. */
-  #isHurried = false;
+  /** From this time on, the next checkpoint is written without pauses. */
+  #urgentAtMs = Infinity;
   /** Records were appended since the last one began, so the owner's state may have changed. */
   #appended = false;
   #timer: Timer | null = null;
@@ -117,10 +117,10 @@ export class CheckpointSchedule {
   }
 
   /** See `Store.atRest`. */
-  atRest(action: AtRest, isHurried: boolean): void {
+  atRest(action: AtRest, pacedMs: number): void {
     this.#whenAtRest.push(action);
-    this.#isHurried ||= isHurried;
-    if (isHurried) this.#spread.hurry();
+    this.#urgentAtMs = Math.min(this.#urgentAtMs, this.#nowMs + pacedMs);
+    this.#spread.hurry(this.#urgentAtMs);
     this.#ask();
   }
 
@@ -140,7 +140,7 @@ export class CheckpointSchedule {
     };
     if (this.#state !== 'running' && this.#state !== 'held') return last();
     this.#onEnd = last;
-    this.#spread.hurry();
+    this.#spread.hurry(this.#nowMs);
   }
 
   /** Gives up the one that is running. */
@@ -202,8 +202,8 @@ export class CheckpointSchedule {
     this.#postponement.reset(this.#beganAtMs);
     this.#timer?.cancel();
     const whenAtRest = this.#whenAtRest.splice(0);
-    this.#spread.begin(this.#isEnding || this.#isHurried, this.#environment.lastFlushMs());
-    this.#isHurried = false;
+    this.#spread.begin(this.#isEnding ? this.#beganAtMs : this.#urgentAtMs, this.#environment.lastFlushMs());
+    this.#urgentAtMs = Infinity;
     takeCheckpoint(this.#parts, owner, (rows) => {
       this.#checkpoints++;
       this.#checkpointKeys += rows;

@@ -60,7 +60,7 @@ export class PlainJournal {
       this.#ticksSinceCheckpoint = 0;
       this.tick();
       resume();
-    }, true);
+    }, 0);
   }
 
   /** Removes the mark once the files are gone. */

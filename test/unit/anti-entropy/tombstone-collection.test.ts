@@ -279,6 +279,47 @@ describe('a replica that has been asked to vote for later writes only', () => {
   });
 });
 
+describe('the checkpoint that a round waits for', () => {
+  const writeMs = 50;
+
+  /** Runs a round while each write to a disk takes `writeMs`. Returns the share of the round in which n2 was writing. */
+  function roundWithRows(rows: number, checkpointIntervalMs: number): number {
+    for (const id of ids) trio.sides.set(id, trio.side(trio.at(id).replica.crash(0, { checkpointIntervalMs })));
+    for (const id of ids) trio.at(id).replica.clock.observe(1_000);
+    deleted();
+    trio.pass(intervalMs);
+    for (const key of keysIn(topology, partition, rows + 3).slice(3)) trio.write(ids, key, 30, 'row');
+    const { runtime: observed } = trio.at('n2').replica;
+    const steps: boolean[] = [];
+    while (trio.tombstones()[0] === 1 && steps.length * writeMs < 25_000) {
+      trio.nowMs += writeMs;
+      for (const [from, { replica: { runtime, loopback, outbox }, collection }] of trio.sides) {
+        const wasWriting = runtime.writing;
+        runtime.leap(writeMs);
+        if (wasWriting) runtime.step();
+        loopback.during(() => collection.tick());
+        runtime.hangs = true;
+        runtime.settle();
+        runtime.hangs = false;
+        for (const [to, message] of outbox.take()) trio.receive(to as Id, from, message);
+      }
+      steps.push(observed.writing);
+    }
+    const since = steps.slice(steps.indexOf(true));
+    return since.filter(Boolean).length / since.length;
+  }
+
+  it('leaves the disk to commits for most of the time', () => {
+    expect(roundWithRows(100, 10_000)).toBeLessThan(0.4);
+    expect(trio.tombstones()[0]).toBe(0);
+  });
+
+  it('ends within the round if it needs 13 s at full speed, however long the checkpoint interval is', () => {
+    roundWithRows(1_300, 600_000);
+    expect(trio.tombstones()[0]).toBe(0);
+  });
+});
+
 describe('a replica whose table takes nothing', () => {
   it('has one round of each leader wait for it, however many there are', () => {
     deleted();

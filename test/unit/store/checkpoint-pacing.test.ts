@@ -104,6 +104,42 @@ describe('a checkpoint that somebody waits for', () => {
     }
   });
 
+  it.each([
+    ['before it begins', -1],
+    ['while an earlier one runs', 100],
+  ])('keeps its pauses only for as long as a caller allows who asks %s', (_when, afterMs) => {
+    const opened = filled();
+    pass(opened, afterMs);
+    for (const key of keys) opened.owner.commit(key, 2, 'second');
+    let isAtRest = false;
+    opened.store.atRest((_, resume) => {
+      isAtRest = true;
+      resume();
+    }, 300);
+    const paced = pass(opened, 300).length;
+    expect(paced).toBeGreaterThan(3);
+    expect(paced).toBeLessThan(slices / 2);
+    pass(opened, (2 * slices + 10) * writeMs);
+    expect(isAtRest).toBe(true);
+  });
+
+  it('obeys the most urgent of several callers, and the next one pauses again', () => {
+    const opened = filled();
+    let waiting = 0;
+    for (const pacedMs of [Infinity, 0, 1_000]) {
+      waiting++;
+      opened.store.atRest((_, resume) => {
+        waiting--;
+        resume();
+      }, pacedMs);
+    }
+    pass(opened, (slices + 10) * writeMs);
+    expect(waiting).toBe(0);
+    for (const key of keys) opened.owner.commit(key, 2, 'second');
+    opened.store.atRest((_, resume) => resume(), Infinity);
+    expect(pass(opened, 300).length).toBeLessThan(slices / 2);
+  });
+
   it('is over soon when the store closes', () => {
     const opened = filled();
     pass(opened, 100);
