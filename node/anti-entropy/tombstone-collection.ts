@@ -77,9 +77,9 @@ const snapshotAheadMsMax = 100;
 const closeAfterMsMax = 1_000;
 /**
  * Each answer waits for a checkpoint, which all replicas begin at the same moment. At full speed it would delay every commit, so it keeps
- * its pauses for this long. That is enough with the default checkpoint interval.
+ * its pauses until this long after the request. With the default interval, that covers a running checkpoint and the next one.
  */
-const pacedMs = 6_000;
+const pacedMs = 11_000;
 /** A round that has not ended by then has failed for those partitions for which an answer is missing. */
 const roundMsMax = pacedMs + 15_000;
 /** Partitions of one round; others have their turn in the next. */

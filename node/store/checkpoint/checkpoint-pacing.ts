@@ -41,17 +41,17 @@ export class CheckpointPacing {
 
   /** The share of the usual size that the next slice should have. */
   get sliceShare(): number {
-    return this.#sliceShare;
+    return this.#isUrgent ? 1 : this.#sliceShare;
   }
 
   get #isUrgent(): boolean {
     return this.#runtime.clock.monotonicMs() >= this.#urgentAtMs;
   }
 
-  /** A checkpoint begins. From `urgentAtMs` on, it starts no pause. */
+  /** A checkpoint begins. From `urgentAtMs` on, it writes whole slices and starts no pause. */
   begin(urgentAtMs: number, lastFlushMs = 0): void {
     this.#urgentAtMs = urgentAtMs;
-    this.#sliceShare = !this.#isUrgent && lastFlushMs > smallSlices.afterFlushMs ? smallSlices.shareMin : 1;
+    this.#sliceShare = lastFlushMs > smallSlices.afterFlushMs ? smallSlices.shareMin : 1;
     this.#quickestSliceMs = Infinity;
     this.#beganAtMs = this.#runtime.clock.monotonicMs();
     this.#sliceBeganAtMs = this.#beganAtMs;
@@ -74,7 +74,7 @@ export class CheckpointPacing {
 
   #resizeSlices(tookMs: number): void {
     this.#quickestSliceMs = Math.min(this.#quickestSliceMs, tookMs);
-    const mayGrow = this.#isUrgent || tookMs < 2 * this.#quickestSliceMs + smallSlices.extraMs;
+    const mayGrow = tookMs < 2 * this.#quickestSliceMs + smallSlices.extraMs;
     this.#sliceShare = Math.max(smallSlices.shareMin, this.#sliceShare * (mayGrow ? 2 : 0.5));
   }
 

@@ -95,6 +95,21 @@ class Trio {
     }
   }
 
+  /** Lets the time of one write pass on each disk. */
+  step(writeMs: number): void {
+    this.nowMs += writeMs;
+    for (const [from, { replica: { runtime, loopback, outbox }, collection }] of this.sides) {
+      const wasWriting = runtime.writing;
+      runtime.leap(writeMs);
+      if (wasWriting) runtime.step();
+      loopback.during(() => collection.tick());
+      runtime.hangs = true;
+      runtime.settle();
+      runtime.hangs = false;
+      for (const [to, message] of outbox.take()) this.receive(to as Id, from, message);
+    }
+  }
+
   /** So that the next round has been, whatever came of it. */
   round(meanwhile?: () => void): void {
     this.pass(intervalMs + 2_000, meanwhile);
@@ -280,43 +295,31 @@ describe('a replica that has been asked to vote for later writes only', () => {
 });
 
 describe('the checkpoint that a round waits for', () => {
-  const writeMs = 50;
-
-  /** Runs a round while each write to a disk takes `writeMs`. Returns the share of the round in which n2 was writing. */
-  function roundWithRows(rows: number, checkpointIntervalMs: number): number {
+  /** Slices have five rows. `isBusy`: another checkpoint begins just before the request, and as many rows arrive meanwhile. */
+  function mostWritesWithoutPause({ rows, writeMs, checkpointIntervalMs = 10_000, isBusy = false }): number {
     for (const id of ids) trio.sides.set(id, trio.side(trio.at(id).replica.crash(0, { checkpointIntervalMs })));
     for (const id of ids) trio.at(id).replica.clock.observe(1_000);
     deleted();
     trio.pass(intervalMs);
-    for (const key of keysIn(topology, partition, rows + 3).slice(3)) trio.write(ids, key, 30, 'row');
-    const { runtime: observed } = trio.at('n2').replica;
-    const steps: boolean[] = [];
-    while (trio.tombstones()[0] === 1 && steps.length * writeMs < 25_000) {
-      trio.nowMs += writeMs;
-      for (const [from, { replica: { runtime, loopback, outbox }, collection }] of trio.sides) {
-        const wasWriting = runtime.writing;
-        runtime.leap(writeMs);
-        if (wasWriting) runtime.step();
-        loopback.during(() => collection.tick());
-        runtime.hangs = true;
-        runtime.settle();
-        runtime.hangs = false;
-        for (const [to, message] of outbox.take()) trio.receive(to as Id, from, message);
-      }
-      steps.push(observed.writing);
+    const keys = keysIn(topology, partition, rows + 3).slice(3);
+    for (const key of keys) trio.write(ids, key, 30, 'row');
+    const writing: string[] = [];
+    for (let atMs = 0; trio.tombstones()[0] === 1 && atMs < 30_000; atMs += writeMs) {
+      if (isBusy && atMs === 900) for (const id of ids) trio.store(id).atRest((_rest, resume) => resume(), Infinity);
+      if (isBusy && atMs === 2_000) for (const key of keys) trio.write(ids, key, 40, 'row');
+      trio.step(writeMs);
+      writing.push(trio.at('n2').replica.runtime.writing ? 'w' : ' ');
     }
-    const since = steps.slice(steps.indexOf(true));
-    return since.filter(Boolean).length / since.length;
+    expect(trio.tombstones()[0]).toBe(0);
+    return Math.max(...writing.join('').split(' ').map(({ length }) => length));
   }
 
-  it('leaves the disk to commits for most of the time', () => {
-    expect(roundWithRows(100, 10_000)).toBeLessThan(0.4);
-    expect(trio.tombstones()[0]).toBe(0);
+  it.each([false, true])('pauses between its slices (after another checkpoint: %s)', (isBusy) => {
+    expect(mostWritesWithoutPause({ rows: 150, writeMs: 20, isBusy })).toBeLessThan(8);
   });
 
-  it('ends within the round if it needs 13 s at full speed, however long the checkpoint interval is', () => {
-    roundWithRows(1_300, 600_000);
-    expect(trio.tombstones()[0]).toBe(0);
+  it.each([[50, 1_300], [1_500, 40]])('ends in time with a long interval, writes of %i ms and %i rows', (writeMs, rows) => {
+    expect(mostWritesWithoutPause({ rows, writeMs, checkpointIntervalMs: 600_000 })).toBeGreaterThan(1);
   });
 });
 
