@@ -12,8 +12,6 @@ import { Window, type Figures, type Work } from './window.ts';
 /** What the manual allows for the surplus of an overload. */
 const surplusCodes = ['deadline-exceeded', 'overloaded', 'conflict', 'outcome-unknown'];
 const linesShownMax = 6;
-/** A node that takes writes makes a checkpoint at least this often. */
-const checkpointWaitMs = 65_000;
 
 export class Monitor implements TrafficListener {
   readonly faults: string[] = [];
@@ -72,12 +70,10 @@ export class Monitor implements TrafficListener {
     this.failures[name] = (this.failures[name] ?? 0) + 1;
   }
 
+  /** The heaps are measured after the window, because the pauses of their forced collections would decide its p99. */
   async measure(durationMs: number): Promise<Figures> {
-    const [window, live] = await Promise.all([
-      this.#during(sleep(durationMs)),
-      sleep(Math.max(0, durationMs - checkpointWaitMs)).then(() => this.#site.liveMiB()),
-    ]);
-    return { ...window.figures(), 'live MiB': live };
+    const window = await this.#during(sleep(durationMs));
+    return { ...window.figures(), 'live MiB': await this.#site.liveMiB() };
   }
 
   /** Restarts the clock, samples the memory, and prints a line for each interval until the signal. */
