@@ -143,10 +143,13 @@ export class Reporter {
     this.#undurableSinceMs = null;
     this.#isCheckpointing = true;
     const isHurried = !pacer.hasForegroundWork || store.stats.overlayBytes < briefCheckpointBytes;
-    store.atRest((_rest, resume) => {
-      this.#isCheckpointing = false;
-      for (const { partition, epoch } of moves) this.#durable.set(partition, epoch);
-      resume();
-    }, isHurried ? 0 : Infinity);
+    store.atRest(
+      (_rest, resume) => {
+        this.#isCheckpointing = false;
+        for (const { partition, epoch } of moves) this.#durable.set(partition, epoch);
+        resume();
+      },
+      isHurried ? 0 : Infinity,
+    );
   }
 }
