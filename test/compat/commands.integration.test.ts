@@ -72,7 +72,9 @@ it('dtp up reports its events', async () => {
   up.child.kill('SIGINT');
   const { code, stdout } = await up.ended;
   expect(code).toBe(0);
-  expect(linesOf(stdout)).toMatchObject([
+  // A start that takes several seconds also reports `waiting`.
+  const events = (linesOf(stdout) as { event: string }[]).filter(({ event }) => event !== 'waiting');
+  expect(events).toMatchObject([
     { event: 'starting', cluster: 'test', dataDirectory: expect.stringMatching(/elsewhere$/) as string },
     { event: 'ready', id, url, pid: expect.any(Number) as number },
     { event: 'up', nodes: [{ id, url }] },
