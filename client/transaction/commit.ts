@@ -61,7 +61,8 @@ export class Commit implements Exchange {
   readonly #router: Router;
   readonly #committer: Committer;
   readonly #order: Order;
-  readonly #body: Uint8Array;
+  /** An estimate. The body is encoded only to be sent, so a commit that waits holds no second copy of its values. */
+  readonly #bodyBytes: number;
   readonly #protocol: number | null;
   readonly #wantsReservation: boolean;
   /** Until it is used: a node that turns the commit down has taken the reservation back. */
@@ -92,7 +93,7 @@ export class Commit implements Exchange {
     this.#router = router;
     this.#committer = committer;
     this.#order = order;
-    this.#body = encodeSharedBody(bodyOf(order));
+    this.#bodyBytes = estimatedBytes(bodyOf(order));
     this.#protocol = protocol;
     this.#wantsReservation = wantsReservation;
     this.#reservation = reservation;
@@ -173,7 +174,7 @@ export class Commit implements Exchange {
     this.#stage = 'waiting';
     this.#peer = peer;
     this.#committer.trace?.sent(this, 'commit', peer.id);
-    const size = this.#body.length + (this.#order.operations === null ? 0 : estimatedBytes(this.#order.operations));
+    const size = this.#bodyBytes + (this.#order.operations === null ? 0 : estimatedBytes(this.#order.operations));
     try {
       if (this.#router.settings.readOnly === true && !this.#onlyReads) throw readOnlyError();
       if (isOfFirstRelease(peer)) refuseNewFeatures(peer, this.#order);
@@ -218,7 +219,7 @@ export class Commit implements Exchange {
   get #hub(): Peer | null {
     const { partitions, writes, operations } = this.#order;
     if (this.#order.ranges.length > 0) return null;
-    const hub = this.#body.length > gatheredBytesMax ? null : this.#router.hubFor(partitions);
+    const hub = this.#bodyBytes > gatheredBytesMax ? null : this.#router.hubFor(partitions);
     return hub !== null && (operations === null ? writes.length > 0 : this.#router.isAcrossGroups(partitions)) ? hub : null;
   }
 
@@ -235,8 +236,9 @@ export class Commit implements Exchange {
     const travelMs = Math.min(remainingMs / 2, answerMarginMsMin + 3 * (peer.session as Session).roundTripMs);
     const deadlineMs = Math.max(1, Math.floor(remainingMs - Math.max(marginMs, travelMs)));
     const { operations, claims, fields } = this.#order;
+    const body = encodeSharedBody(bodyOf(this.#order));
     let message: Message =
-      [Tag.commit, request, deadlineMs, number, this.#epoch, this.#protocol, lease, this.#wantsReservation, this.#body, operations];
+      [Tag.commit, request, deadlineMs, number, this.#epoch, this.#protocol, lease, this.#wantsReservation, body, operations];
     // Every write to a versioned space has claims, and `addNames` would copy the message.
     if (claims !== undefined) (message as unknown[]).push(fields === undefined ? { claims } : { claims, fields });
     if (this.#order.isBlind === true) message = addNames(message, { blind: true });
