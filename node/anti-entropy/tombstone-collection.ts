@@ -77,11 +77,11 @@ const snapshotAheadMsMax = 100;
 const closeAfterMsMax = 1_000;
 /**
  * Each answer waits for a checkpoint, which all replicas begin at the same moment. At full speed it would delay every commit, so it keeps
- * its pauses until this long after the request. With the default interval, that covers a running checkpoint and the next one.
+ * its pauses for the `pacedMs` that the leader names in `bar`. This maximum covers the longest postponed checkpoint and the next one.
  */
-const pacedMs = 11_000;
-/** A round that has not ended by then has failed for those partitions for which an answer is missing. */
-const roundMsMax = pacedMs + 15_000;
+const pacedMsMax = 45_000;
+/** If a round has not ended this long after `pacedMs`, it has failed for the partitions for which an answer is missing. */
+const hurriedMsMax = 15_000;
 /** Partitions of one round; others have their turn in the next. */
 const roundPartitionsMax = 4_096;
 /** Rows that sweeps read in one tick: a few milliseconds. */
@@ -148,7 +148,7 @@ export class TombstoneCollection {
       if (nowMs() - this.#round.sinceMs >= Math.min(closeAfterMsMax, intervalMs)) this.#closeTimestamp(this.#round);
     } else if (this.#round.isAgreed) {
       this.#collectIfOver(this.#round);
-    } else if (nowMs() - this.#round.sinceMs >= roundMsMax) {
+    } else if (nowMs() - this.#round.sinceMs >= this.#pacedMs + hurriedMsMax) {
       this.#end(this.#round);
     }
   }
@@ -226,6 +226,10 @@ export class TombstoneCollection {
 
   /* Leading */
 
+  get #pacedMs(): number {
+    return Math.min(pacedMsMax, this.#options.intervalMs);
+  }
+
   #begin(): void {
     const { topology, store, outbox, nowMs, intervalMs } = this.#options;
     this.#nextAtMs = nowMs() + intervalMs;
@@ -291,7 +295,8 @@ export class TombstoneCollection {
     const { topology, outbox } = this.#options;
     for (const member of members) {
       const shared = partitions.filter((partition) => topology.groupOf(partition).members.includes(member));
-      if (shared.length > 0) outbox.send(member, [tag, at, shared]);
+      if (shared.length === 0) continue;
+      outbox.send(member, tag === Tag.bar ? addNames([tag, at, shared], { pacedMs: this.#pacedMs }) : [tag, at, shared]);
     }
   }
 
@@ -307,7 +312,9 @@ export class TombstoneCollection {
     }
   }
 
-  onBar(from: string, [, at, partitions]: Bar): void {
+  onBar(from: string, message: Bar): void {
+    const [, at, partitions] = message;
+    const { pacedMs } = namesOf(message);
     const { topology, store, ledger, clock, outbox, during } = this.#options;
     const hasSnapshot = (partition: number): boolean => this.#isSteady(partition) && store.versions.snapshots.at(partition) === at;
     clock.observe(at);
@@ -324,7 +331,7 @@ export class TombstoneCollection {
       const answers = sampled.filter(({ partition }) => hasSnapshot(partition));
       for (const { partition } of answers) this.#answered.set(partition, at);
       outbox.send(from, [Tag.barred, at, answers.map(({ partition }) => partition), Buffer.concat(answers.map(({ digest }) => digest))]);
-    }), pacedMs);
+    }), Number.isSafeInteger(pacedMs) ? Math.min(pacedMsMax, pacedMs as number) : 0);
   }
 
   onCollect(_from: string, [, at, partitions]: Collect): void {

@@ -23,7 +23,7 @@ const smallSlices = { afterFlushMs: 40, shareMin: 1 / 128, extraMs: 100 } as con
 
 export class CheckpointPacing {
   readonly #runtime: Pick<Runtime, 'clock' | 'after'>;
-  readonly #intervalMs: number;
+  readonly #cycleMs: () => number;
   readonly #filled: () => number;
   #sliceShare = 1;
   #quickestSliceMs = Infinity;
@@ -32,10 +32,13 @@ export class CheckpointPacing {
   #sliceBeganAtMs = 0;
   #pause: { readonly timer: Timer; readonly next: () => void } | null = null;
 
-  /** `filled`: which share is used up of the room that there was, when the checkpoint began, until the next one. */
-  constructor(runtime: Pick<Runtime, 'clock' | 'after'>, intervalMs: number, filled: () => number) {
+  /**
+   * `cycleMs`: the expected time from the start of this checkpoint to the start of the next.
+   * `filled`: the share that is used of the room for new writes until then.
+   */
+  constructor(runtime: Pick<Runtime, 'clock' | 'after'>, cycleMs: () => number, filled: () => number) {
     this.#runtime = runtime;
-    this.#intervalMs = intervalMs;
+    this.#cycleMs = cycleMs;
     this.#filled = filled;
   }
 
@@ -61,7 +64,7 @@ export class CheckpointPacing {
   pause(written: number, next: () => void): void {
     const nowMs = this.#runtime.clock.monotonicMs();
     if (this.#sliceShare < 1) this.#resizeSlices(nowMs - this.#sliceBeganAtMs);
-    const aheadMs = this.#beganAtMs + (written * this.#intervalMs) / margin - nowMs;
+    const aheadMs = this.#beganAtMs + (written * this.#cycleMs()) / margin - nowMs;
     const pauseMs = Math.min(pauseMsMax, aheadMs, pausePerSlice * (nowMs - this.#sliceBeganAtMs));
     const goOn = (): void => {
       this.#pause = null;

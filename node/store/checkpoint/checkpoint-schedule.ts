@@ -1,7 +1,7 @@
 /** When a checkpoint is taken, and what waits for the end of one. */
 import type { Timer } from '../../../client/wire/environment.ts';
 import { invariant } from '../../invariant.ts';
-import type { Runtime } from '../../runtime/runtime.ts';
+import type { Put, Runtime } from '../../runtime/runtime.ts';
 import { takeCheckpoint, type CheckpointParts } from './checkpoint.ts';
 import { CheckpointPacing } from './checkpoint-pacing.ts';
 import { Postponement } from './postponement.ts';
@@ -50,7 +50,7 @@ export class CheckpointSchedule {
   #whenAtRest: AtRest[] = [];
   /** Bytes of journal written when the records carried by the last one were. What the start has found counts as written since. */
   #carriedAtBytes: number;
-  /** The first segment that counts, as the table has it while no checkpoint is running. */
+  /** The first segment that counts, as the table has it once all queued writes are done. */
   #firstSegment: number;
   /** The table knows that the journal has reached this segment. */
   #notedSegment: number;
@@ -66,11 +66,16 @@ export class CheckpointSchedule {
     this.#carriedAtBytes = -parts.journal.liveBytes;
     this.#firstSegment = parts.journal.oldest;
     this.#notedSegment = parts.journal.segment - 1;
-    this.#spread = new CheckpointPacing(runtime, checkpointIntervalMs, () => (environment.isFull() ? 1 : this.#filled));
+    const cycleMs = (): number => Math.max(checkpointIntervalMs, this.#postponement.expectedWaitMs(this.#nowMs, this.#replayBytes));
+    this.#spread = new CheckpointPacing(runtime, cycleMs, () => (environment.isFull() ? 1 : this.#filled));
     this.#postponement = new Postponement(environment.options);
     const pause = (written: number, next: () => void): void => this.#spread.pause(written, next);
     const sliceKeys = (): number => Math.ceil(checkpointSliceKeys * this.#spread.sliceShare);
-    this.#parts = { ...parts, sliceKeys, scratch: new Scratch(), pause };
+    const journalFrom = (first: number): Put => {
+      this.#firstSegment = first;
+      return this.#journalPosition();
+    };
+    this.#parts = { ...parts, sliceKeys, scratch: new Scratch(), pause, journalFrom };
   }
 
   /** Once the store is open. */
@@ -99,16 +104,11 @@ export class CheckpointSchedule {
     this.look();
   }
 
-  /**
-   * Call after each write of the journal. No later segment refers to the newest one, so only the table can show that its file is missing.
-   * A running checkpoint records the journal's position itself.
-   */
+  /** Call after each write of the journal. No later segment refers to the newest one, so only the table can show that its file is missing. */
   noteNewSegment(): void {
     const { journal, write } = this.#environment.parts;
-    const { sequence, offset } = journal.durable;
-    if (sequence <= this.#notedSegment || this.#state !== 'none' || this.#isEnding) return;
-    this.#notedSegment = sequence;
-    write([journalPut({ first: this.#firstSegment, sequence, offset })], () => {});
+    const mayWrite = (this.#state === 'none' || this.#state === 'running') && !this.#isEnding;
+    if (mayWrite && journal.durable.sequence > this.#notedSegment) write([this.#journalPosition()], () => {});
   }
 
   /** To be called when something was taken in, and now and then. */
@@ -178,8 +178,18 @@ export class CheckpointSchedule {
   }
 
   get #mayWait(): boolean {
-    const { journal, syncState } = this.#environment.parts;
-    return !syncState.changed && !this.#postponement.isReplayTooLong(journal.bytesWritten - Math.max(0, this.#carriedAtBytes));
+    return !this.#environment.parts.syncState.changed && !this.#postponement.isReplayTooLong(this.#replayBytes);
+  }
+
+  get #replayBytes(): number {
+    return this.#environment.parts.journal.bytesWritten - Math.max(0, this.#carriedAtBytes);
+  }
+
+  /** The caller must queue the row at once. */
+  #journalPosition(): Put {
+    const { durable } = this.#environment.parts.journal;
+    this.#notedSegment = durable.sequence;
+    return journalPut({ first: this.#firstSegment, ...durable });
   }
 
   /** For the end of the turn: right now the owner may be in the middle of a record's effects. */
@@ -196,7 +206,6 @@ export class CheckpointSchedule {
     invariant(this.#state === 'none' || this.#state === 'asked', 'a checkpoint begins before the one before it has ended');
     this.#beganAtMs = this.#nowMs;
     this.#state = 'running';
-    this.#firstSegment = parts.journal.segment;
     this.#appended = false;
     this.#isPostponed = false;
     this.#postponement.reset(this.#beganAtMs);

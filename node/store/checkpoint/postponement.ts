@@ -23,6 +23,8 @@ export class Postponement {
   readonly #waitMsMax: number;
   readonly #costMax: number;
   #sinceMs = 0;
+  /** The time in which the rows of the last checkpoint arrived. */
+  #collectedMs = 0;
   #keys = 0;
   #grewAtMs = Number.NEGATIVE_INFINITY;
 
@@ -34,6 +36,7 @@ export class Postponement {
 
   /** Nothing waits for a checkpoint as of now. */
   reset(nowMs: number): void {
+    this.#collectedMs = Math.min(this.#waitMsMax, nowMs - this.#sinceMs);
     this.rows = this.records = this.#keys = 0;
     this.#sinceMs = nowMs;
     this.#grewAtMs = Number.NEGATIVE_INFINITY;
@@ -46,11 +49,21 @@ export class Postponement {
   }
 
   isReplayTooLong(journalBytes: number): boolean {
-    return this.rows + replayCost.record * this.records + replayCost.journalByte * journalBytes >= this.#costMax;
+    return this.#cost(journalBytes) >= this.#costMax;
+  }
+
+  /** How long after the last checkpoint the next may begin: after the same wait, or when the present rate reaches the replay's bound. */
+  expectedWaitMs(nowMs: number, journalBytes: number): number {
+    const cost = this.#cost(journalBytes);
+    return Math.min(this.#collectedMs, cost > 0 ? ((nowMs - this.#sinceMs) * this.#costMax) / cost : Infinity);
   }
 
   /** How much longer to wait if no further key arrives. It is not positive if the wait is over. */
   remainingMs(nowMs: number): number {
     return Math.floor(Math.min(this.#grewAtMs + this.#quietMs, this.#sinceMs + this.#waitMsMax) - nowMs);
+  }
+
+  #cost(journalBytes: number): number {
+    return this.rows + replayCost.record * this.records + replayCost.journalByte * journalBytes;
   }
 }

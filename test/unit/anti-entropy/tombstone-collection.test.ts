@@ -1,5 +1,6 @@
 /** Rounds of collection between three replicas, message by message. */
 import { beforeEach, describe, expect, it } from 'vitest';
+import { withoutNames } from '../../../client/wire/messages/fields.ts';
 import { Tag, tagNames, type Message } from '../../../client/wire/messages/messages.ts';
 import type { Key, TxnId, Version } from '../../../client/wire/messages/transaction.ts';
 import { Topology } from '../../../node/membership/topology.ts';
@@ -316,6 +317,12 @@ describe('the checkpoint that a round waits for', () => {
 
   it.each([false, true])('pauses between its slices (after another checkpoint: %s)', (isBusy) => {
     expect(mostWritesWithoutPause({ rows: 150, writeMs: 20, isBusy })).toBeLessThan(8);
+  });
+
+  it('does not pause for a leader of 0.5.0, which names no time and waits only 15 s', () => {
+    const receive = trio.receive.bind(trio);
+    trio.receive = (at, from, message) => receive(at, from, withoutNames(message));
+    expect(mostWritesWithoutPause({ rows: 150, writeMs: 20 })).toBeGreaterThan(25);
   });
 
   it.each([[50, 1_300], [1_500, 40]])('ends in time with a long interval, writes of %i ms and %i rows', (writeMs, rows) => {

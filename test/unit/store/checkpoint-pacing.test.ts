@@ -89,6 +89,65 @@ describe('a checkpoint that nobody waits for', () => {
   });
 });
 
+describe('a postponed checkpoint', () => {
+  /** The keys arrive during eight intervals. Returns just before the checkpoint begins. */
+  function postponed(): Opened {
+    const opened = openStore(undefined, { checkpointIntervalMs: 500 });
+    for (const [i, key] of keys.entries()) {
+      opened.owner.commit(key, 1, 'value');
+      opened.store.flush();
+      opened.runtime.advance(i < keys.length - 1 ? 40 : 249);
+    }
+    expect(opened.store.stats.checkpoints).toBe(0);
+    return opened;
+  }
+
+  it('keeps its full pauses for longer than the interval', () => {
+    const opened = postponed();
+    const begun = pass(opened, 2_000);
+    expect(begun).toHaveLength(slices);
+    expect(Math.min(...begun.slice(2).map((atMs, i) => atMs - (begun[i + 1] as number)))).toBeGreaterThanOrEqual(8 * writeMs);
+    expect(opened.store.stats.checkpoints).toBe(1);
+  });
+
+  it('speeds up when writes arrive faster, so that the replay stays short', () => {
+    const opened = postponed();
+    pass(opened, 20);
+    for (let version = 2; version < 100; version++) opened.owner.commit('hot', version, 'x');
+    pass(opened, 300);
+    expect(opened.store.stats.checkpoints).toBe(1);
+  });
+
+  function rollJournal(opened: Opened): void {
+    const { segment } = opened.store;
+    for (let version = 1; opened.store.segment === segment; version++) {
+      opened.owner.commit('large', opened.store.segment * 100 + version, 'x'.repeat(800));
+      pass(opened, 4 * writeMs);
+    }
+    pass(opened, 4 * writeMs);
+  }
+
+  it('does not keep a start from noticing the loss of a journal file that began meanwhile', () => {
+    const opened = postponed();
+    pass(opened, 20);
+    rollJournal(opened);
+    expect(opened.store.stats.checkpoints).toBe(0);
+    const disk = opened.runtime.crash(0);
+    disk.logs.delete([...disk.logs.keys()].sort().at(-1) as string);
+    expect(() => openStore(disk)).toThrow(/journal/);
+  });
+
+  it('loses nothing in a crash, whenever a journal file begins', () => {
+    for (let afterMs = 0; afterMs < 1_000; afterMs += 2 * writeMs) {
+      const opened = postponed();
+      pass(opened, afterMs);
+      rollJournal(opened);
+      const { store } = openStore(opened.runtime.crash(0));
+      expect([...keys, 'large'].filter((key) => store.head(key) === undefined)).toEqual([]);
+    }
+  });
+});
+
 describe('a checkpoint that somebody waits for', () => {
   it('makes no pauses any more, whenever that was asked for', () => {
     for (const afterMs of [0, 100]) {

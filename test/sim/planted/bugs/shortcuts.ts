@@ -70,7 +70,7 @@ export const shortcutBugs: readonly PlantedBug[] = [
       {
         module: 'node/store/checkpoint/postponement.ts',
         in: 'isReplayTooLong',
-        find: '$cost >= this.$costMax',
+        find: 'this.$cost($journalBytes) >= this.$costMax',
         replace: 'false',
       },
     ],

@@ -26,8 +26,8 @@ export const storingBugs: readonly PlantedBug[] = [
     patches: [{
       module: checkpoint,
       find: 'let $slice = $emptySlice();',
-      where: ['$slice.$puts.push($syncState.putAtCheckpointEnd(), journalPut({ first: $first, ...$journal.durable }))'],
-      replace: 'let $slice = $emptySlice(); $slice.$puts.push(journalPut({ first: $first, ...$journal.durable }));',
+      where: ['$slice.$puts.push($syncState.putAtCheckpointEnd(), $parts.journalFrom($first))'],
+      replace: 'let $slice = $emptySlice(); $slice.$puts.push($parts.journalFrom($first));',
     }],
   },
   {
