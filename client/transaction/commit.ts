@@ -60,6 +60,7 @@ const gatheredBytesMax = 4_096;
 export class Commit implements Exchange {
   readonly #router: Router;
   readonly #committer: Committer;
+  /** Its arrays and values must not change, because each sending encodes them. */
   readonly #order: Order;
   /** An estimate. The body is encoded only to be sent, so a commit that waits holds no second copy of its values. */
   readonly #bodyBytes: number;

@@ -149,7 +149,7 @@ export class Reporter {
         for (const { partition, epoch } of moves) this.#durable.set(partition, epoch);
         resume();
       },
-      isHurried ? 0 : Infinity,
+      isHurried ? 0 : 'interval',
     );
   }
 }

@@ -16,7 +16,7 @@ export interface CheckpointsEnvironment {
   readonly parts: Pick<CheckpointParts, 'versions' | 'past' | 'journal' | 'syncState' | 'missedSince' | 'write'>;
   /** Of the store, for whoever gets hold of what is in the table. */
   readonly label: () => Rest['label'];
-  /** No new work is taken in before this one ends. */
+  /** New work lacks memory or disk space until this checkpoint ends. */
   readonly isFull: () => boolean;
   readonly lastFlushMs: () => number;
   /** Blocks reach the table without a checkpoint. None begins while this schedule is held. */
@@ -41,6 +41,8 @@ export class CheckpointSchedule {
   #isEnding = false;
   /** From this time on, the next checkpoint is written without pauses. */
   #urgentAtMs = Infinity;
+  /** The number of waiting callers of `atRest` that have asked for the pace of the configured interval. */
+  #intervalCallers = 0;
   /** Records were appended since the last one began, so the owner's state may have changed. */
   #appended = false;
   #timer: Timer | null = null;
@@ -62,12 +64,11 @@ export class CheckpointSchedule {
 
   constructor(environment: CheckpointsEnvironment) {
     this.#environment = environment;
-    const { runtime, options: { checkpointIntervalMs, checkpointSliceKeys }, parts } = environment;
+    const { runtime, options: { checkpointSliceKeys }, parts } = environment;
     this.#carriedAtBytes = -parts.journal.liveBytes;
     this.#firstSegment = parts.journal.oldest;
     this.#notedSegment = parts.journal.segment - 1;
-    const cycleMs = (): number => Math.max(checkpointIntervalMs, this.#postponement.expectedWaitMs(this.#nowMs, this.#replayBytes));
-    this.#spread = new CheckpointPacing(runtime, cycleMs, () => (environment.isFull() ? 1 : this.#filled));
+    this.#spread = new CheckpointPacing(runtime, () => this.#cycleMs, () => (environment.isFull() ? 1 : this.#filled));
     this.#postponement = new Postponement(environment.options);
     const pause = (written: number, next: () => void): void => this.#spread.pause(written, next);
     const sliceKeys = (): number => Math.ceil(checkpointSliceKeys * this.#spread.sliceShare);
@@ -117,7 +118,14 @@ export class CheckpointSchedule {
   }
 
   /** See `Store.atRest`. */
-  atRest(action: AtRest, pacedMs: number): void {
+  atRest(action: AtRest, pacedMs: number | 'interval'): void {
+    if (pacedMs === 'interval') {
+      this.#intervalCallers++;
+      return this.atRest((rest, resume) => {
+        this.#intervalCallers--;
+        action(rest, resume);
+      }, Infinity);
+    }
     this.#whenAtRest.push(action);
     this.#urgentAtMs = Math.min(this.#urgentAtMs, this.#nowMs + pacedMs);
     this.#spread.hurry(this.#urgentAtMs);
@@ -179,6 +187,11 @@ export class CheckpointSchedule {
 
   get #mayWait(): boolean {
     return !this.#environment.parts.syncState.changed && !this.#postponement.isReplayTooLong(this.#replayBytes);
+  }
+
+  get #cycleMs(): number {
+    const postponedMs = this.#intervalCallers > 0 ? 0 : this.#postponement.expectedWaitMs(this.#nowMs, this.#replayBytes);
+    return Math.max(this.#environment.options.checkpointIntervalMs, postponedMs);
   }
 
   get #replayBytes(): number {

@@ -118,6 +118,28 @@ describe('a postponed checkpoint', () => {
     expect(opened.store.stats.checkpoints).toBe(1);
   });
 
+  it('takes only half of the interval while a caller asks for that', () => {
+    const opened = postponed();
+    pass(opened, 20);
+    let isAtRest = false;
+    opened.store.atRest((_, resume) => {
+      isAtRest = true;
+      resume();
+    }, 'interval');
+    expect(pass(opened, 120).length).toBeLessThan(slices - 4);
+    pass(opened, 200);
+    expect(isAtRest).toBe(true);
+  });
+
+  it('does not pause while the journal lacks space, because its end frees some', () => {
+    const opened = postponed();
+    pass(opened, 20);
+    opened.store.diskHealth.began('journal');
+    opened.store.diskHealth.failed('journal', new Error('no space'));
+    pass(opened, (slices + 15) * writeMs);
+    expect(opened.store.stats.checkpoints).toBe(1);
+  });
+
   function rollJournal(opened: Opened): void {
     const { segment } = opened.store;
     for (let version = 1; opened.store.segment === segment; version++) {
