@@ -73,6 +73,7 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
     say(
       `This run is void, because the host stole ${number(100 * stolenShare)}% of the time. Repeat it on a quiet host.`,
     );
+    if (faults.length > 0) say('Read the faults above first: stolen time can explain slow calls, but not wrong data.');
     process.exitCode = voidRun.exitCode;
   }
 }

@@ -17,7 +17,7 @@ function checkout() {
   mkdirSync(path.join(root, 'node'));
   return {
     write: (file, text) => writeFileSync(path.join(root, file), text),
-    open: () => new ReleaseCheck(root, path.join(root, 'results')),
+    open: (signalWaitMs = 0) => new ReleaseCheck(root, path.join(root, 'results'), signalWaitMs),
   };
 }
 
@@ -28,9 +28,9 @@ it.each([
   ['fs.writeFileSync("node/new.ts", "")', 'stale (void)', true],
 ])('a later run finds the result of %j', async (source, state, isDue) => {
   const [{ open }, stage] = [checkout(), stageOf(`console.log('output'); ${source}`)];
-  await open().run(stage, signal);
+  const { log } = await open().run(stage, signal);
   expect([open().stateOf(stage), open().isDue(stage)]).toEqual([state, isDue]);
-  expect(readFileSync(open().logOf(stage), 'utf8')).toBe('output\n');
+  expect(readFileSync(log, 'utf8')).toBe('output\n');
 });
 
 it('only a change of the product makes a result stale', async () => {
@@ -60,6 +60,33 @@ it('an interrupted repetition keeps the earlier result and its log', async () =>
   await running;
   expect(check.stateOf(stage)).toBe('failed');
   expect(readFileSync(check.logOf(stage), 'utf8')).toContain('the cause');
+});
+
+it('a shutdown that ends the stage before it reaches the check records no failure', async () => {
+  const [check, stop] = [checkout().open(3_600_000), new AbortController()];
+  const stage = stageOf('console.log(process.pid); setInterval(() => {}, 1000)');
+  const running = check.run(stage, stop.signal);
+  const pidOf = () => Number(readFileSync(check.runningLogOf(stage), 'utf8'));
+  const pid = await vi.waitUntil(pidOf, 20_000);
+  process.kill(pid, 'SIGTERM');
+  await vi.waitFor(() => expect(() => process.kill(pid, 0)).toThrow('ESRCH'), 20_000);
+  stop.abort();
+  expect([(await running).outcome, check.stateOf(stage)]).toEqual(['interrupted', 'not run']);
+});
+
+it('a void repetition keeps an earlier failure and its log', async () => {
+  const [check, stage] = [checkout().open(), stageOf('throw "the cause"')];
+  await check.run(stage, signal);
+  const { outcome } = await check.run(stageOf('process.exitCode = 75'), signal);
+  expect([outcome, check.stateOf(stage)]).toEqual(['void', 'failed']);
+  expect(readFileSync(check.logOf(stage), 'utf8')).toContain('the cause');
+});
+
+it('the log of a void run outlasts the next run', async () => {
+  const check = checkout().open();
+  const { log } = await check.run(stageOf('console.log("a fault"); process.exitCode = 75'), signal);
+  await check.run(stageOf(''), signal);
+  expect([check.stateOf(stageOf('')), readFileSync(log, 'utf8')]).toEqual(['passed', 'a fault\n']);
 });
 
 it('two checks that overlap keep the results of both', async () => {

@@ -4,6 +4,7 @@ import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, renameSync } from 'node:fs';
 import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { replaceFile } from '../../node/runtime/replace-file.ts';
 import { productHash } from './product-hash.ts';
 import type { Stage } from './stages.ts';
@@ -28,11 +29,14 @@ const debuggingVariable = /^(?:DTP_(?:SEED|CLUSTER_(?:BUILD|LIVES)|(?:ROT|FAMILY
 export class ReleaseCheck {
   readonly #root: string;
   readonly #directory: string;
+  readonly #signalWaitMs: number;
   readonly #initial: Saved = { firstSeed: randomInt(1e6, 1e9), results: {} };
 
-  constructor(root: string, directory: string) {
+  /** A shutdown can signal a stage before it signals the check. So a failure is recorded only after `signalWaitMs`. */
+  constructor(root: string, directory: string, signalWaitMs = 2_000) {
     this.#root = root;
     this.#directory = directory;
+    this.#signalWaitMs = signalWaitMs;
   }
 
   /** Read each time, because a check in another terminal may have added a result. */
@@ -80,16 +84,22 @@ export class ReleaseCheck {
     });
   }
 
-  /** An interrupted stage keeps its earlier result and log. */
-  async run(stage: Stage, signal: AbortSignal): Promise<void> {
+  /** An interrupted run replaces no result, and a void run replaces none for the same code. */
+  async run(stage: Stage, signal: AbortSignal): Promise<{ outcome: Result['outcome'] | 'interrupted'; log: string }> {
     this.#save();
     const [hash, beganMs] = [productHash(this.#root), performance.now()];
     const code = await this.#execute(stage, signal);
-    if (signal.aborted) return;
+    const seconds = Math.round((performance.now() - beganMs) / 1_000);
+    if (code !== 0) await sleep(this.#signalWaitMs, undefined, { signal }).catch(() => undefined);
+    if (signal.aborted) return { outcome: 'interrupted', log: this.runningLogOf(stage) };
     const isVoid = code === stage.voidCode || productHash(this.#root) !== hash;
     const outcome = isVoid ? 'void' : code === 0 ? 'passed' : 'failed';
-    renameSync(this.runningLogOf(stage), this.logOf(stage));
-    this.#save({ [stage.name]: { outcome, hash, seconds: Math.round((performance.now() - beganMs) / 1_000) } });
+    // A void run can still have found a fault, so its repetition must not overwrite its log.
+    const log = isVoid ? path.join(this.#directory, `${stage.name}.void-${Date.now()}.log`) : this.logOf(stage);
+    renameSync(this.runningLogOf(stage), log);
+    if (!isVoid || this.#saved.results[stage.name]?.hash !== hash)
+      this.#save({ [stage.name]: { outcome, hash, seconds } });
+    return { outcome, log };
   }
 
   async #execute(stage: Stage, signal: AbortSignal): Promise<number | null> {

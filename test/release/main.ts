@@ -30,9 +30,8 @@ for (const stage of isStatus ? [] : stages) {
   const isWanted = program.args.length > 0 ? program.args.includes(stage.name) : check.isDue(stage);
   if (!isWanted || stop.signal.aborted) continue;
   say(`${stage.name}: running, see ${path.relative(root, check.runningLogOf(stage))}`);
-  await check.run(stage, stop.signal);
-  if (stop.signal.aborted) say(`${stage.name}: interrupted`);
-  else say(`${stage.name}: ${check.stateOf(stage)}, see ${path.relative(root, check.logOf(stage))}`);
+  const { outcome, log } = await check.run(stage, stop.signal);
+  say(`${stage.name}: ${outcome}, see ${path.relative(root, log)}`);
 }
 
 const rows = check.rowsOf(stages);
