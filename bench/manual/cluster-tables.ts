@@ -60,9 +60,9 @@ export const stores: Table<Report> = {
     {
       name: 'stores',
       command:
-        'figures --headline --target dtp,etcd,zookeeper,redis --rounds 5 --seconds 5 --warm-seconds 6 --steady-seconds 40',
+        'figures --headline --target dtp,etcd,zookeeper,redis --rounds 5 --seconds 10 --warm-seconds 6 --steady-seconds 40',
       trial: '--rounds 1 --seconds 1 --keys 200 --warm-seconds 0 --steady-seconds 0',
-      seconds: 850,
+      seconds: 1_450,
     },
   ],
   text: ([report]) => {
@@ -107,9 +107,9 @@ export const orderEntry: Table<ApplicationReport> = {
     {
       name: 'order-entry',
       command:
-        'order-entry --target plain,tuned,serializable,committed --rounds 4 --seconds 10 --warm-up 30 --steady-seconds 40',
+        'order-entry --target plain,tuned,serializable,committed --rounds 5 --seconds 20 --warm-up 30 --steady-seconds 40',
       trial: '--rounds 1 --seconds 2 --warm-up 0 --steady-seconds 1 --items 200 --warehouses 1 --callers 4',
-      seconds: 330,
+      seconds: 570,
     },
   ],
   text: ([report]) => applicationText('order entry', report),
@@ -120,9 +120,9 @@ export const readMostly: Table<ApplicationReport> = {
   sections: [
     {
       name: 'read-mostly',
-      command: 'read-mostly --target versioned,serializable --rounds 4 --seconds 8 --steady-seconds 40',
+      command: 'read-mostly --target versioned,serializable --rounds 5 --seconds 20 --steady-seconds 40',
       trial: '--rounds 1 --seconds 1 --warm-up 0 --steady-seconds 1 --subscribers 200',
-      seconds: 200,
+      seconds: 340,
     },
   ],
   text: ([report]) => applicationText('register', report),
