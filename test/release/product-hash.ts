@@ -12,6 +12,9 @@ const product = [
   'tsconfig.json',
   '.ci/bu*.mjs',
   '.ci/entries.mjs',
+  '.ci/packages.mjs',
+  '.ci/prepare.mjs',
+  '.ci/steps.mjs',
   '.ci/tracing.mjs',
   ':!*.md',
 ];
