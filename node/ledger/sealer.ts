@@ -143,7 +143,8 @@ export class Sealer {
     if (isListing) this.#listAtMs = nowMs() + listingIntervalMs;
     this.#isIdle = sealed === head;
     this.#advanced = { version: sealed.version, cursor: upTo > known.since || isListing ? end : known };
-    return sealed;
+    // A list omits the records that another node has sealed meanwhile, so only the current head is sure to have them.
+    return isListing ? decodeHead((yield* rows.get(headKey)).value) : sealed;
   }
 
   *#drain(start: StoredHead, backlog: Backlog, end: SealCursor): Task<StoredHead> {
