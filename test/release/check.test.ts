@@ -82,6 +82,13 @@ it('a void repetition keeps an earlier failure and its log', async () => {
   expect(readFileSync(check.logOf(stage), 'utf8')).toContain('the cause');
 });
 
+it('a void repetition of a passed stage is due again, because it may have found a fault', async () => {
+  const [check, stage] = [checkout().open(), stageOf('')];
+  await check.run(stage, signal);
+  await check.run(stageOf('process.exitCode = 75'), signal);
+  expect([check.stateOf(stage), check.isDue(stage)]).toEqual(['void', true]);
+});
+
 it('the log of a void run outlasts the next run', async () => {
   const check = checkout().open();
   const { log } = await check.run(stageOf('console.log("a fault"); process.exitCode = 75'), signal);

@@ -84,7 +84,7 @@ export class ReleaseCheck {
     });
   }
 
-  /** An interrupted run replaces no result, and a void run replaces none for the same code. */
+  /** An interrupted run replaces no result, and a void run does not replace a failure of the same code. */
   async run(stage: Stage, signal: AbortSignal): Promise<{ outcome: Result['outcome'] | 'interrupted'; log: string }> {
     this.#save();
     const [hash, beganMs] = [productHash(this.#root), performance.now()];
@@ -97,8 +97,7 @@ export class ReleaseCheck {
     // A void run can still have found a fault, so its repetition must not overwrite its log.
     const log = isVoid ? path.join(this.#directory, `${stage.name}.void-${Date.now()}.log`) : this.logOf(stage);
     renameSync(this.runningLogOf(stage), log);
-    if (!isVoid || this.#saved.results[stage.name]?.hash !== hash)
-      this.#save({ [stage.name]: { outcome, hash, seconds } });
+    if (!isVoid || this.stateOf(stage, hash) !== 'failed') this.#save({ [stage.name]: { outcome, hash, seconds } });
     return { outcome, log };
   }
 
