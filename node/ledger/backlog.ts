@@ -39,12 +39,13 @@ interface Listed extends PendingPlace {
   readonly bytes: number;
 }
 
-/** Bounds the memory of a listing. A longer backlog is listed again. */
-const listedMax = 200_000;
+const sealedElsewhere = (): DtpError => new DtpError('conflict', 'another node is sealing the ledger');
 
 export class Backlog {
   readonly #rows: ClusterRows;
   readonly #upTo: Version;
+  /** Bounds the memory of a listing. A longer backlog is listed again. */
+  readonly #listedMax: number;
   /** Null while listing. */
   #cursor: SealCursor | null;
   readonly #parts: Part[] = [];
@@ -53,10 +54,11 @@ export class Backlog {
   #lastListed: Listed | null = null;
   #hasListedAll = false;
 
-  constructor(rows: ClusterRows, cursor: SealCursor | null, upTo: Version) {
+  constructor(rows: ClusterRows, cursor: SealCursor | null, upTo: Version, listedMax = 200_000) {
     this.#rows = rows;
     this.#cursor = cursor;
     this.#upTo = upTo;
+    this.#listedMax = listedMax;
   }
 
   /** Null at the end. */
@@ -86,7 +88,12 @@ export class Backlog {
   }
 
   *#readListed(): Task<boolean> {
-    if (this.#listed.length === 0 && !this.#hasListedAll) yield* this.#list();
+    if (this.#listed.length === 0 && !this.#hasListedAll) {
+      yield* this.#list();
+      // If the previous listing ended inside a record, this one has the other parts unless the record was sealed.
+      const [begun] = this.#parts;
+      if (begun !== undefined && (yield* this.#rows.get(begun.key)).value === null) throw sealedElsewhere();
+    }
     const keys: Key[] = [];
     for (
       let bytes = 0;
@@ -97,8 +104,7 @@ export class Backlog {
       bytes += this.#lastListed.bytes;
     }
     const entries = yield* this.#rows.getMany(keys);
-    if (entries.some(({ value }) => value === null))
-      throw new DtpError('conflict', 'another node is sealing the ledger');
+    if (entries.some(({ value }) => value === null)) throw sealedElsewhere();
     entries.forEach(({ value }, i) => this.#add(keys[i] as Key, value, noCursor));
     return keys.length > 0;
   }
@@ -108,7 +114,7 @@ export class Backlog {
     const after = this.#lastListed;
     const listed: Listed[] = [];
     const keepOldest = (): void => {
-      if (listed.sort(inCommitOrder).splice(listedMax).length > 0) this.#hasListedAll = false;
+      if (listed.sort(inCommitOrder).splice(this.#listedMax).length > 0) this.#hasListedAll = false;
     };
     this.#hasListedAll = true;
     for (let from: Key | null = pendingRange.from; from !== null;) {
@@ -118,7 +124,7 @@ export class Backlog {
         if (version <= this.#upTo && (after === null || (key !== after.key && inCommitOrder(after, row) < 0)))
           listed.push(row);
       }
-      if (listed.length >= 2 * listedMax) keepOldest();
+      if (listed.length >= 2 * this.#listedMax) keepOldest();
       from = page.next;
     }
     keepOldest();
