@@ -5,7 +5,7 @@ import type { Environment, Release } from './environment.ts';
 export const protocolVersion = 2;
 
 /** `version` must match package.json. */
-export const presentRelease = { version: '0.6.0', protocolVersion, level: 6 } as const satisfies Release & {
+export const presentRelease = { version: '0.7.0', protocolVersion, level: 6 } as const satisfies Release & {
   version: string;
 };
 

@@ -161,7 +161,7 @@ describe('dtp upgrade', () => {
       /^The cluster is at level 1, and could be at level 6: the level rises automatically in 2[34] h/m,
     );
     const [open] = lines((await cluster.dtp('upgrade', '--json')).stdout);
-    const nodes = config.nodes.map(({ id }) => ({ id, version: '0.6.0', level: 6 }));
+    const nodes = config.nodes.map(({ id }) => ({ id, version: '0.7.0', level: 6 }));
     expect(open).toEqual({ nodes, level: 1, levelMax: 6, heldBackBy: [], risesInMs: expect.any(Number) as number });
 
     const finished = await cluster.dtp('upgrade', '--finish');
