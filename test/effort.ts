@@ -22,6 +22,7 @@ const efforts = {
   'segments of a stream': [3_000, 100_000],
   'histories of a schema': [6, 500],
   'histories of tenants': [2, 500],
+  'histories beside a release': [3, 100],
   'lookups in tenants': [2, 500],
   'indexes under faults': [3, 60],
   'ordered jobs under faults': [1, 10],
@@ -69,6 +70,15 @@ export function effort(subject: keyof typeof efforts): number {
 /** Seeds numbered from 0, for tests that run once per seed. */
 export const seedsFor = (subject: keyof typeof efforts): number[] =>
   Array.from({ length: effort(subject) }, (_, seed) => seed);
+
+/** The same, unless a list such as `DTP_CLUSTER_LIVES=7,100-199` names other seeds. */
+export function livesFor(subject: keyof typeof efforts): number[] {
+  const chosen = process.env['DTP_CLUSTER_LIVES']?.split(',').flatMap((range) => {
+    const [first = 0, last = first] = range.split('-').map(Number);
+    return Array.from({ length: last - first + 1 }, (_, i) => first + i);
+  });
+  return chosen ?? seedsFor(subject);
+}
 
 /** Options for fast-check. `npm test` uses the same inputs every time, and the long tests use new ones. */
 export const seeding: { seed?: number } = isLong ? {} : { seed: 1 };

@@ -12,7 +12,7 @@ import { Dtp, eventually, untilWhole, useClusters, type TestCluster, type TestNo
 import { filesIn, putFiles, readArchive, type Archive } from './archive.ts';
 import { releases } from './installed.ts';
 import { writeLabel } from './later-directory.ts';
-import { firstRelease } from './released.ts';
+import { firstRelease, sixthRelease } from './released.ts';
 import { expectContent, expectLogins, open, withoutKey } from './stage.ts';
 import { testedReleases } from './tested-releases.ts';
 
@@ -158,6 +158,24 @@ describe.each(testedReleases(...releases))('a cluster of %s', (release) => {
     await expectContent(db, later);
   });
 
+  it('that was killed accepts a manual decision', async () => {
+    const { archive, cluster } = await unpack(release, 'killed.data');
+    const [{ transaction, key, value }] = archive.unfinished as [Archive['unfinished'][number]];
+    await Promise.all(['n2', 'n3'].map((id) => cluster.node(id).start()));
+    await untilBlocked(cluster, transaction);
+    const resolved = await cluster.dtp('resolve', transaction, '--commit', '--yes', '--json');
+    expect(resolved.code).toBe(0);
+    const { version, ...rest } = JSON.parse(resolved.stdout) as { version: number };
+    expect(rest).toEqual({ transaction, outcome: 'committed' });
+    await cluster.node('n1').start();
+    const db = await open(cluster.urls);
+    await untilWhole(db);
+    expect(await db.entry(key)).toEqual({ value, version });
+  });
+});
+
+// 0.6.0 has the current level, so its cluster has no upgrade to complete.
+describe.each(testedReleases(...releases.filter((each) => each !== sixthRelease)))('a cluster of %s', (release) => {
   it('that was killed completes its upgrade, after which a release that is too old leaves the data untouched', async () => {
     const { archive, cluster } = await unpack(release, 'killed.data');
     await cluster.start();
@@ -177,20 +195,5 @@ describe.each(testedReleases(...releases))('a cluster of %s', (release) => {
     expect(await node.launch()).toMatchObject({ code: 73 });
     expect(node.tail()).toContain('uses index, which this version does not know');
     assert.deepStrictEqual(filesIn(directory), before);
-  });
-
-  it('that was killed accepts a manual decision', async () => {
-    const { archive, cluster } = await unpack(release, 'killed.data');
-    const [{ transaction, key, value }] = archive.unfinished as [Archive['unfinished'][number]];
-    await Promise.all(['n2', 'n3'].map((id) => cluster.node(id).start()));
-    await untilBlocked(cluster, transaction);
-    const resolved = await cluster.dtp('resolve', transaction, '--commit', '--yes', '--json');
-    expect(resolved.code).toBe(0);
-    const { version, ...rest } = JSON.parse(resolved.stdout) as { version: number };
-    expect(rest).toEqual({ transaction, outcome: 'committed' });
-    await cluster.node('n1').start();
-    const db = await open(cluster.urls);
-    await untilWhole(db);
-    expect(await db.entry(key)).toEqual({ value, version });
   });
 });

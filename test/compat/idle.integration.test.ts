@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { presentCode, SimulatedCluster } from '../../bench/runner/simulated.ts';
 import { nodeIds } from '../../node/testing/plan/shape.ts';
-import { fifthRelease, fourthRelease, load, released } from './released.ts';
+import { fifthRelease, fourthRelease, load, released, sixthRelease } from './released.ts';
 import { testedReleases } from './tested-releases.ts';
 
 const mixtures = [
@@ -11,7 +11,11 @@ const mixtures = [
   { isClientOld: false, oldNodes: ['n2'] },
 ];
 
-it.each(testedReleases(fourthRelease, fifthRelease).flatMap((commit) => mixtures.map((each) => ({ commit, ...each }))))(
+it.each(
+  testedReleases(fourthRelease, fifthRelease, sixthRelease).flatMap((commit) =>
+    mixtures.map((each) => ({ commit, ...each })),
+  ),
+)(
   'an idle client keeps its sessions and watches, and fails over: %o',
   async ({ commit, isClientOld, oldNodes }) => {
     const directory = await released(commit);

@@ -11,12 +11,12 @@ import { untilView } from '../cluster/members/machines.ts';
 import { requireLibrary } from '../libraries.ts';
 import { newPath, opened } from '../unit/embedded/helpers.ts';
 import { shopOf } from './767f5eee/programs/shop.mjs';
-import { commandOf, fifthRelease, fourthRelease, released, spawnerOf } from './released.ts';
+import { commandOf, fifthRelease, fourthRelease, released, sixthRelease, spawnerOf } from './released.ts';
 import { open } from './stage.ts';
 import { testedReleases } from './tested-releases.ts';
 
 const [commits, makeCluster, patient] = [
-  testedReleases(fourthRelease, fifthRelease),
+  testedReleases(fourthRelease, fifthRelease, sixthRelease),
   useClusters(),
   { timeoutMs: 60_000 },
 ];

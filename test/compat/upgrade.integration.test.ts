@@ -17,6 +17,7 @@ import {
   load,
   released,
   secondRelease,
+  sixthRelease,
   spawnerOf,
   thirdRelease,
   type Release,
@@ -57,6 +58,8 @@ async function begin(release: Release, cluster: TestCluster, options: present.Co
     const { level, version } = presentRelease;
     expect(await db.finishUpgrade()).toMatchObject({ level, nodes: cluster.nodes.map(() => ({ version })) });
     await work.progress();
+    // 0.6.0 has the current level, so a finished upgrade still allows a rollback.
+    if (release.commit === sixthRelease) await replace('n2', 'old');
     expect(await work.end(db)).toEqual([]);
     expect(work.failedCalls).toBe(0);
     await untilCaughtUp(db, oldDb);
@@ -65,7 +68,7 @@ async function begin(release: Release, cluster: TestCluster, options: present.Co
   return { db, oldDb, upgrade };
 }
 
-const commits = testedReleases(firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease);
+const commits = testedReleases(firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease);
 
 // 0.1.0 has no logins or watches.
 it.each(commits.filter((commit) => commit === firstRelease))(

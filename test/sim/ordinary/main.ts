@@ -1,9 +1,9 @@
-/** `npm run sim:ordinary`: compares the checkout with 0.4.0 and 0.5.0 under generated ordinary conditions. */
+/** `npm run sim:ordinary`: compares the checkout with 0.4.0 and 0.6.0 under generated ordinary conditions. */
 import { setFlagsFromString } from 'node:v8';
 import { Command } from 'commander';
 import { whole, wholes } from '../../../bench/options.ts';
 import { say } from '../../../bench/report/table.ts';
-import { fifthRelease, fourthRelease } from '../../compat/released.ts';
+import { fourthRelease, sixthRelease } from '../../compat/released.ts';
 import { checkout, findingsOf, quantileMs, resultOfRelease } from './compare.ts';
 import { drawConditions, type Conditions } from './conditions.ts';
 import { runUnder, type CallResult, type Result } from './run.ts';
@@ -36,10 +36,10 @@ function sayDetails(conditions: Conditions, results: readonly Result[]): void {
 
 const seeds = options.seed ?? Array.from({ length: options.seeds }, (_, i) => options.from + i);
 let passed = 0;
-say(row('p50 / p99 in ms', ['0.4.0', '0.5.0', 'checkout']));
+say(row('p50 / p99 in ms', ['0.4.0', '0.6.0', 'checkout']));
 for (const seed of seeds) {
   const conditions = drawConditions(seed);
-  const releases = [await resultOfRelease(conditions, fourthRelease), await resultOfRelease(conditions, fifthRelease)];
+  const releases = [await resultOfRelease(conditions, fourthRelease), await resultOfRelease(conditions, sixthRelease)];
   const own = await runUnder(conditions, checkout);
   const findings = findingsOf(conditions, own, releases);
   const cells = [...releases, own].map(({ calls }) => latencyOf(calls));

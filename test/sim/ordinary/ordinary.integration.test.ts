@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { fifthRelease, fourthRelease } from '../../compat/released.ts';
+import { fourthRelease, latestRelease } from '../../compat/released.ts';
 import { testedReleases } from '../../compat/tested-releases.ts';
 import { checkout, findingsOf, resultOfRelease } from './compare.ts';
 import { drawConditions } from './conditions.ts';
@@ -10,7 +10,7 @@ it.each([1, 6])(
   async (seed) => {
     const conditions = drawConditions(seed);
     const releases = [];
-    for (const commit of testedReleases(fourthRelease, fifthRelease))
+    for (const commit of testedReleases(fourthRelease, latestRelease))
       releases.push(await resultOfRelease(conditions, commit));
     expect(findingsOf(conditions, await runUnder(conditions, checkout), releases)).toEqual([]);
   },

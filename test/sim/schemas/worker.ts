@@ -6,8 +6,9 @@ import { inspect, isDeepStrictEqual } from 'node:util';
 import { tenantMark } from '../../../client/formats/tenant-keys.ts';
 import { DtpError, type Database } from '../../../client/index.ts';
 import type { Random } from '../../../node/testing/world/random.ts';
+import { presentClient } from './clients.ts';
 import type { Model } from './model.ts';
-import { org, type IndexShape, type Level, type Program, type Row } from './programs.ts';
+import type { IndexShape, Level, Program, Row } from './programs.ts';
 
 /** A process of the application. */
 export interface Process {
@@ -46,6 +47,10 @@ export class Worker {
   keyOf({ ticket }: Program, id: string) {
     if (this.#model.inTenants) return this.#own(ticket)(id);
     return this.ids.indexOf(id) % 2 === 0 ? ticket(id) : ticket.family(this.#name)(id);
+  }
+
+  #tenantOf({ client }: Program) {
+    return client.tenant('org')(this.#name);
   }
 
   #own<S>(space: S): S {
@@ -93,7 +98,7 @@ export class Worker {
     const [model, { version }] = [this.#model, program];
     const [shape, { finished }] = [program.shape.indexes[name] as IndexShape, model];
     const isLocal = model.inTenants && (shape.global !== true || this.#random.chance(0.5));
-    const snapshot = isLocal ? this.#random.pick([org(this.#name), false]) : true;
+    const snapshot = isLocal ? this.#random.pick([this.#tenantOf(program), false]) : true;
     const lookup = (
       (isLocal ? this.#own(program.ticket) : program.ticket).by[name] as Program['ticket']['by'][string]
     ).equals(value as string);
@@ -169,7 +174,7 @@ export class Worker {
 
   /** An erasure is lifted again, as by a restore. */
   async #deleteTenant({ db, program }: Process): Promise<void> {
-    const [model, own, erases] = [this.#model, org(this.#name), this.#random.chance(0.5)];
+    const [model, own, erases] = [this.#model, this.#tenantOf(program), this.#random.chance(0.5)];
     await (erases ? db.erase(own, calls) : db.deleteAll(own, calls));
     for (const id of this.ids) model.tickets.delete(id);
     model.counters.delete(this.#name);
@@ -246,10 +251,11 @@ export class Worker {
   /** `outcomes` has a function for each error code that says whether the call may fail with it. */
   async #call<R>(
     what: string,
-    { version }: Program,
+    { version, client }: Program,
     call: () => Promise<R>,
     outcomes: { done: (result: R) => void } & Partial<Record<DtpError['code'], () => boolean>>,
   ): Promise<void> {
+    const { finished } = this.#model;
     let result: R;
     try {
       result = await call();
@@ -258,12 +264,17 @@ export class Worker {
       // Faults and contention may use up a call's attempts, or end its snapshot.
       if (error.code === 'conflict' || error.code === 'history-gone' || outcomes[error.code]?.() === true)
         return this.#model.count(error.code);
+      // 0.6.0 cannot tell that its higher version keeps an index that a present client has built.
+      const needsMigration = client !== presentClient && this.#model.hasPresentEnforced && version > finished;
+      if (needsMigration && (error.code === 'space-outdated' || error.code === 'index-not-built'))
+        return this.#model.count(`refusals of ${client.name}`);
       throw new Finding(
-        `needless-refusal: the ${what} by version ${version} failed with ${error.code}: ${error.message}`,
+        `needless-refusal: the ${what} by version ${version} on ${client.name} failed with ${error.code}: ${error.message}`,
       );
     }
     outcomes.done(result);
     this.#model.count(what.split(' ')[0] as string);
+    this.#model.count(`calls of ${client.name}`);
   }
 
   #newRow({ shape: { person, statuses, added } }: Program): Row {
