@@ -1,4 +1,5 @@
 /** Encodes and decodes values. Errors include the key, because a transaction may set hundreds. */
+import { withSequenceMarkOf } from '../formats/sequence-mark.ts';
 import { inspect } from '../inspect.ts';
 import { featureOf } from './feature-keys.ts';
 import type { FieldPath } from './field-paths.ts';
@@ -44,7 +45,7 @@ export function needsConversion(key: Key, value: Uint8Array): boolean {
 
 /** What the key's space would store for a row that is not newer than the space, with the row's expiry. Throws as `decodeOf` does. */
 export function reencoded(key: Key, stored: Uint8Array): Uint8Array {
-  return expiringLike(key, encodeFor(key, decodeOf(key, stored)), stored);
+  return expiringLike(key, withSequenceMarkOf(stored, encodeFor(key, decodeOf(key, stored))), stored);
 }
 
 /** The stored value after the migration functions, and before the schema. */

@@ -1,5 +1,6 @@
 /** Lets a program replace a row without losing the fields that its own schema does not declare. */
 import { isDeepStrictEqual } from 'node:util';
+import { withSequenceMarkOf } from '../formats/sequence-mark.ts';
 import { inspect } from '../inspect.ts';
 import { DtpError } from '../wire/errors.ts';
 import { withExpiryOf, withoutExpiry } from '../wire/values/expiry.ts';
@@ -26,7 +27,7 @@ export function withUnknownFields(
 ): Uint8Array {
   try {
     const merged = new ReplacedRow(key, stored).mergedWith(value, warn, alsoUnknown);
-    return stamped(key, withExpiryOf(value, encodeValue(merged)), schemaVersionOf(stored));
+    return stamped(key, withExpiryOf(value, withSequenceMarkOf(value, encodeValue(merged))), schemaVersionOf(stored));
   } catch (error) {
     throw withKey(error, key);
   }

@@ -5,8 +5,10 @@
  * of numbers in a separate transaction and hands them out one by one. Numbers left when the client exits become a gap.
  * The key stores the next unallocated number.
  */
+import { withSequenceMark } from '../formats/sequence-mark.ts';
 import { inspect } from '../inspect.ts';
 import { encodeKey, type EncodedKey, type Key } from '../keys/keys.ts';
+import { encodeFor } from '../keys/stored.ts';
 import { checkRange, operationOptionNames, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 
@@ -38,13 +40,14 @@ type Run = (fn: (tx: ReadAndWrite) => Promise<number>) => Promise<number>;
 
 interface ReadAndWrite {
   get(key: Key): Promise<unknown>;
-  set(key: Key, value: number): void;
+  writeValue(key: Key, value: Uint8Array): void;
 }
 
 /** The sequences of one client. */
 export class Numbers {
   readonly #run: Run;
   readonly #nowMs: () => number;
+  /** None is ever removed, because a counter remembers how far this client has come. */
   readonly #counters = new Map<EncodedKey, Counter>();
   #warn: ((message: string) => void) | undefined;
 
@@ -102,8 +105,8 @@ class Counter {
   readonly #run: Run;
   readonly #nowMs: () => number;
   /** The current block: the next number to hand out, and the block's end. */
-  #next = 0;
-  #end = 0;
+  #next = -Infinity;
+  #end = -Infinity;
   #size = 0;
   /** The highest minimum of the callers that wait for the next block. */
   #minimum = -Infinity;
@@ -138,7 +141,8 @@ class Counter {
   async #take(key: Key): Promise<void> {
     const isBusy = this.#nowMs() - this.#takenAtMs < busyMs;
     const size = Math.min(blockSizeMax, Math.max(this.#waiting, isBusy ? 2 * this.#size : 1));
-    const minimum = this.#minimum;
+    // The key may have been lowered or deleted, and other callers can use up the current block during this transaction.
+    const minimum = Math.max(this.#minimum, this.#end);
     this.#minimum = -Infinity;
     const first = await this.#run(async (tx) => {
       const stored = (await tx.get(key)) ?? 1;
@@ -147,7 +151,7 @@ class Counter {
         const message = `The key ${inspect(key)} holds ${inspect(next)}, from which the sequence can’t continue.`;
         throw new DtpError('operand-unsupported', message, { key, value: next });
       }
-      tx.set(key, (next as number) + size);
+      tx.writeValue(key, withSequenceMark(encodeFor(key, (next as number) + size)));
       return next as number;
     });
     this.#next = first;

@@ -54,9 +54,12 @@ export function registerErase(program: Command, terminal: Terminal): void {
       });
     });
     if (json) terminal.out(machineReadable({ tenant: tenant[0], count, erased: !dryRun }));
-    else
-      terminal.out(
-        dryRun ? `${name}: ${rowsText(count)} would be deleted` : `${name} is erased: ${rowsText(count)} deleted`,
-      );
+    else if (dryRun) terminal.out(`${name}: ${rowsText(count)} would be deleted`);
+    else if (count > 0) terminal.out(`${name} is erased: ${rowsText(count)} deleted`);
+    else terminal.out(`${name} has no rows, so nothing was deleted. It is closed to writes.`);
+    // A script may repeat an erasure, so this is no failure.
+    if (count > 0) return;
+    const warning = `No rows of ${name} were found. Unless it is empty or already erased, check its id with dtp usage.`;
+    terminal.note(json ? JSON.stringify({ warning }) : warning);
   });
 }

@@ -22,6 +22,7 @@ export const ownColumns = {
   expiresAt: '$expiresAt',
   schemaVersion: '$dtpSchemaVersion',
   oldestReader: '$dtpOldestReader',
+  /** Exports of 0.6.0 have this column. An import ignores it. */
   functions: '$dtpFunctions',
 } as const;
 /** Prefix for a field whose name collides with one of those columns. */

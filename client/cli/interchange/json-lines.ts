@@ -15,6 +15,7 @@ export interface JsonReadOptions extends KeyOptions, JsonOptions {
   readonly legacyConversion?: boolean | undefined;
 }
 
+/** `version` comes from `dtp list`, and `functions` from exports of 0.6.0. An import ignores both. */
 const entryFields = ['key', 'value', 'expiresAt', 'version', 'schemaVersion', 'oldestReader', 'functions'];
 const keyAdvice = 'To import whole objects as values, name their key field with --key NAME';
 

@@ -76,6 +76,22 @@ describe('tx.next', () => {
     });
   });
 
+  it('never goes back after its key was lowered or deleted', async () => {
+    await simulate({ nodes: apiNodes }, async ({ db }) => {
+      const next = (after?: number) => db.transaction((tx) => tx.next('id', { after }));
+      const given: number[] = [];
+      for (const reset of [() => db.set('id', 2), () => db.delete('id'), () => db.set('id', -5)]) {
+        await reset();
+        for (let i = 0; i < 20; i++) given.push(await next());
+      }
+      expect(given).toEqual(Array.from({ length: 60 }, (_, i) => i + 2));
+      await db.delete('id');
+      const together = await Promise.all(Array.from({ length: 200 }, (_, i) => next(i === 0 ? 70 : undefined)));
+      expect(new Set([...given, ...together]).size).toBe(260);
+      expect(await db.get('id')).toBeGreaterThan(Math.max(...together));
+    });
+  });
+
   it('draws again for a retry that has read a higher id', async () => {
     await simulate({ nodes: apiNodes }, async ({ db, cluster }) => {
       const other = await cluster.connect();
