@@ -2,9 +2,10 @@
  * Records a release's fixtures: data directories, backups and exports written by its programs, and samples of their
  * output. Run it with the oldest supported Node.js, because newer versions can read what that one writes:
  *
- *   npm run build && node dist/test/compat/record.js <commit> [closed] [killed] [scripts]
+ *   npm run build && node dist/test/compat/record.js <commit> [closed] [killed] [scripts] [migrations]
  */
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -14,14 +15,14 @@ import { Placement } from '../../client/wire/placement/placement.ts';
 import { freePorts } from '../../bench/free-ports.ts';
 import { eventually, runDtp, TestCluster, untilWhole, type TestNode } from '../cluster/harness.ts';
 import { makeLinkedNodes } from '../cluster/linked-nodes.ts';
-import { filesIn, writeArchive, type Archive } from './archive.ts';
+import { filesIn, putFiles, writeArchive, type Archive } from './archive.ts';
 import { content, families } from './content.ts';
 import { commandOf, firstRelease, load, released, spawnerOf } from './released.ts';
 import { transcriptOf, type Script } from './transcript.ts';
 
 const [commit, ...parts] = process.argv.slice(2);
 if (commit === undefined)
-  throw new Error('usage: node dist/test/compat/record.js <commit> [closed] [killed] [scripts]');
+  throw new Error('usage: node dist/test/compat/record.js <commit> [closed] [killed] [scripts] [migrations]');
 const release = await released(commit);
 const { connect } = await load<typeof import('../../client/index.ts')>(release, 'client/index.js');
 const spawnNode = await spawnerOf<TestNode['spawn']>(release);
@@ -234,9 +235,32 @@ async function recordScripts(): Promise<void> {
   writeFileSync(path.join(folder, 'scripts.json'), `${text}\n`);
 }
 
+/** For each moment of a kill: the directory as the kill has left it, a backup, and both kinds of export. */
+async function recordMigrations(): Promise<void> {
+  const program = path.join(folder, 'programs', 'kill-migration.mjs');
+  if (!existsSync(program)) return;
+  const directory = path.join(scratch, 'migrations');
+  for (const moment of ['rewriting', 'turn']) {
+    const cwd = path.join(directory, moment);
+    mkdirSync(cwd, { recursive: true });
+    const killed = spawnSync(process.execPath, [program, release.directory, moment], { cwd, encoding: 'utf8' });
+    assert.equal(killed.signal, 'SIGKILL', killed.stderr);
+    // That file only holds disk space, and has megabytes of random bytes.
+    rmSync(path.join(cwd, 'data', 'n1', 'reserve'));
+    const copy = path.join(scratch, `copy of ${moment}`);
+    putFiles(filesIn(path.join(cwd, 'data')), copy);
+    await dtp(cwd, 'backup', 'backup', '--data', copy);
+    for (const file of ['all.jsonl', 'all.csv']) await dtp(cwd, 'export', file, '--data', copy);
+  }
+  const archive = { config: { nodes: [] }, entries: [], deleted: [], unfinished: [] };
+  writeArchive(path.join(folder, 'migrations.data'), { ...archive, files: filesIn(directory) });
+}
+
+const recorders = { closed: recordClosed, killed: recordKilled, scripts: recordScripts, migrations: recordMigrations };
+
 mkdirSync(folder, { recursive: true });
 try {
-  for (const [part, record] of Object.entries({ closed: recordClosed, killed: recordKilled, scripts: recordScripts })) {
+  for (const [part, record] of Object.entries(recorders)) {
     if (parts.length > 0 && !parts.includes(part)) continue;
     await record();
     console.log(`recorded: ${part}`);
