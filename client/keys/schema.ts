@@ -89,7 +89,7 @@ export class Validator {
 
   /** The schema's output, or undefined if the value does not fit as it is. */
   tryRead(value: unknown): { readonly value: unknown } | undefined {
-    const result = this.#tryValidate(value);
+    const result = this.tryValidate(value);
     return result?.issues === undefined ? result : undefined;
   }
 
@@ -127,7 +127,7 @@ export class Validator {
   stripAndRead(stored: unknown): { readonly value: unknown } | undefined {
     // Valibot names only one such field at a time.
     for (;;) {
-      const result = this.#tryValidate(stored);
+      const result = this.tryValidate(stored);
       if (result?.issues === undefined) return result;
       const deleted = result.issues.flatMap(undeclaredFieldsOf).filter((path) => {
         const [object, name] = [valueAt(stored, path.slice(0, -1)), path.at(-1) as string];
@@ -137,7 +137,8 @@ export class Validator {
     }
   }
 
-  #tryValidate(value: unknown): Checked<unknown> | undefined {
+  /** Undefined if the schema throws, or is asynchronous. */
+  tryValidate(value: unknown): Checked<unknown> | undefined {
     try {
       const result = this.#validate(value);
       if (!('then' in result)) return result;
@@ -201,7 +202,7 @@ export class Validator {
   }
 }
 
-function pathOf(issue: Issue | undefined): PropertyKey[] {
+export function pathOf(issue: Issue | undefined): PropertyKey[] {
   return Array.from(issue?.path ?? [], (step) => (typeof step === 'object' ? step.key : step));
 }
 

@@ -85,8 +85,12 @@ function dateReadings(options: CellOptions): Reading[] {
     });
 }
 
-/** `source` is where the type comes from: the cells themselves, `--type`, or the heading of an export. */
-export function readingsOf(type: CellType, options: CellOptions, source: 'cells' | 'option' | 'heading'): Reading[] {
+/** `source` is where the type comes from: the cells themselves, `--type`, the heading of an export, or a schema. */
+export function readingsOf(
+  type: CellType,
+  options: CellOptions,
+  source: 'cells' | 'option' | 'heading' | 'schema',
+): Reading[] {
   switch (type) {
     case 'text':
       return [textReading(source === 'heading' ? { isExport: true } : options)];
@@ -104,8 +108,10 @@ export function readingsOf(type: CellType, options: CellOptions, source: 'cells'
     }
     case 'bigint':
       return [{ type, read: (cell) => (/^\s*[+-]?\d+\s*$/.test(cell) ? BigInt(cell) : mismatch) }];
-    case 'boolean':
-      return [{ type, read: (cell) => (/^\s*(true|false)\s*$/i.test(cell) ? /t/i.test(cell) : mismatch) }];
+    case 'boolean': {
+      const form = source === 'schema' ? /^(true|false|t|f|yes|no|y|n|1|0)$/i : /^(true|false)$/i;
+      return [{ type, read: (cell) => (form.test(cell.trim()) ? /[ty1]/i.test(cell) : mismatch) }];
+    }
     case 'date':
       return dateReadings(options);
     case 'json':

@@ -19,9 +19,13 @@ export interface Problem extends Finding {
   readonly isMismatch?: boolean;
 }
 
-/** `loss` is the reason why a column that parses as another type stays text. */
-export type Verdict =
-  { readonly reading: Reading; readonly loss?: Finding & { type: CellType } } | { readonly problem: Problem };
+export interface Verdict {
+  readonly reading: Reading;
+  /** Why a column that parses as another type stays text. */
+  readonly loss?: Finding & { type: CellType };
+  /** Why the reading, although it is the best one, must not be used. */
+  readonly problem?: Problem;
+}
 
 interface Trial {
   readonly reading: Reading;
@@ -96,10 +100,10 @@ export class ColumnSurvey {
     }
     const rivalry = [...best.rivals].find(([rival]) => rival.mismatch === undefined)?.[1];
     const problem = best.mismatch ?? best.ambiguity ?? rivalry;
-    if (problem !== undefined) return { problem };
+    if (problem !== undefined) return { reading, problem };
     if (check?.ambiguity !== undefined) {
       const advice = `Convert the column with --type ${JSON.stringify(`${this.#column.name}=${reading.type}`)}`;
-      return { problem: { ...check.ambiguity, reason: `${check.ambiguity.reason}. ${advice}` } };
+      return { reading, problem: { ...check.ambiguity, reason: `${check.ambiguity.reason}. ${advice}` } };
     }
     // Programs omit the time at midnight, so a day among local times is local too.
     const hasLocalDays = this.#hasLocalTimes && this.#options.legacyConversion !== true;

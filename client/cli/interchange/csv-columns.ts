@@ -1,5 +1,13 @@
 /** Maps the header of a CSV table and the import options to columns. */
-import { fieldPrefix, ownColumns, readingsOf, typedHeading, type CellOptions, type CellType } from './cells.ts';
+import {
+  cellTypes,
+  fieldPrefix,
+  ownColumns,
+  readingsOf,
+  typedHeading,
+  type CellOptions,
+  type CellType,
+} from './cells.ts';
 import { ColumnSurvey } from './column-survey.ts';
 import { isBlank } from './csv-records.ts';
 import { indexOfColumn, nameIn, type Table } from './csv-table.ts';
@@ -23,6 +31,8 @@ export interface Column {
   readonly survey: ColumnSurvey;
   /** For a column that --key names: how 0.2.0 read it. */
   readonly legacySurvey: ColumnSurvey | undefined;
+  /** The types that a schema may ask for. None if the column declares its type. */
+  readonly otherSurveys: ReadonlyMap<CellType, ColumnSurvey>;
 }
 
 const typesOfRoles: Partial<Record<Column['role'], CellType>> = {
@@ -66,6 +76,9 @@ export function columnsOf(file: TextFile, table: Table, given: ColumnOptions): {
     const source = inHeading === undefined ? 'option' : 'heading';
     const surveyWith = (each: CellOptions): ColumnSurvey =>
       new ColumnSurvey({ name, isKey, declared: type && readingsOf(type, each, source) }, each);
+    const otherTypes = options.validatorOf !== undefined && type === undefined ? cellTypes : [];
+    const surveyAs = (each: CellType): ColumnSurvey =>
+      new ColumnSurvey({ name, isKey, declared: readingsOf(each, options, 'schema') }, options);
     const needsComparison = isKey && !isOwn && options.legacyConversion !== true;
     return {
       index,
@@ -78,6 +91,7 @@ export function columnsOf(file: TextFile, table: Table, given: ColumnOptions): {
         .map(({ text }) => text),
       survey: surveyWith(options),
       legacySurvey: needsComparison ? surveyWith({ ...options, legacyConversion: true }) : undefined,
+      otherSurveys: new Map(otherTypes.map((each) => [each, surveyAs(each)])),
     };
   };
 

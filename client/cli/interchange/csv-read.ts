@@ -3,13 +3,13 @@ import type { Row } from '../../backup/rows.ts';
 import { DtpError, type Key } from '../../index.ts';
 import { InputError } from '../exit-codes.ts';
 import { parseKey } from '../data/keys.ts';
-import { Ambiguity } from './cell-dates.ts';
-import { mismatch, type Reading } from './cells.ts';
 import { keyPartOf, type Problem } from './column-survey.ts';
+import { CellError, CellReader, quote, type Cell } from './csv-cells.ts';
 import { columnsOf, type Column, type ColumnOptions } from './csv-columns.ts';
 import { isBlank, isQuoted, QuoteError, recordsOf, type CsvRecord } from './csv-records.ts';
+import { CsvValues } from './csv-values.ts';
 import { findTable, type Table, type TableOptions } from './csv-table.ts';
-import { InvalidRecord, rowOf, versionFieldsOf } from './entry.ts';
+import { InvalidRecord, rowOf, versionFieldsOf, withPrefix } from './entry.ts';
 import { KeyChanges } from './key-changes.ts';
 import { errorAt, lineEnd, type TextFile } from './text-file.ts';
 
@@ -20,15 +20,14 @@ export interface CsvOptions extends TableOptions, ColumnOptions {
   readonly spaces?: 'trim' | 'keep' | undefined;
 }
 
-const quote = (cell: string): string => JSON.stringify(cell.length > 60 ? `${cell.slice(0, 60)}…` : cell);
-
 export class CsvReader {
   readonly #file: TextFile;
   readonly #table: Table;
   readonly #options: CsvOptions;
   #columns: Column[];
   readonly #keyColumns: Column[];
-  readonly #readings = new Map<Column, Reading>();
+  readonly #readers = new Map<Column, CellReader>();
+  readonly #values = new CsvValues();
   readonly #warnings: string[] = [];
   readonly #keyChanges = new KeyChanges();
 
@@ -50,34 +49,21 @@ export class CsvReader {
     ({ all: this.#columns, key: this.#keyColumns } = columnsOf(file, table, options));
   }
 
-  /** The type of each column. */
+  /** The type of each column. Complete once the rows have been read. */
   get types(): Record<string, string> {
     return Object.fromEntries(
-      [...this.#readings].flatMap(([{ name, role }, { type }]) => (role === 'key' ? [] : [[name, type]])),
+      [...this.#readers].flatMap(([{ name, role }, { type }]) => (role === 'key' ? [] : [[name, type]])),
     );
   }
 
   /** Complete once the rows have been read. */
   get warnings(): string[] {
-    return [...this.#warnings, ...this.#keyChanges.warnings];
+    const losses = [...this.#readers.values()].flatMap(({ warning }) => warning ?? []);
+    return [...this.#warnings, ...losses, ...this.#keyChanges.warnings];
   }
 
   async *rows(): AsyncGenerator<Row[]> {
-    const legacy = this.#keyColumns.flatMap(({ index, legacySurvey }) => {
-      const verdict = legacySurvey?.verdict;
-      return verdict !== undefined && 'reading' in verdict ? [{ index, reading: verdict.reading }] : [];
-    });
-    for await (const records of this.#records()) {
-      yield records.map((record) => {
-        const parts = this.#keyPartsOf(record);
-        // Otherwise 0.2.0 refused the file.
-        if (legacy.length === parts.length) {
-          const old = legacy.map(({ index, reading }) => keyPartOf(reading.read((record.cells[index] ?? '').trim())));
-          this.#keyChanges.compare(parts, old, record.line);
-        }
-        return this.#rowOf(record, parts);
-      });
-    }
+    for await (const records of this.#records()) yield records.map((record) => this.#rowOf(record));
   }
 
   #records(): AsyncGenerator<CsvRecord[]> {
@@ -118,14 +104,24 @@ export class CsvReader {
           if (cell === '') continue;
           column.survey.add(cell, line);
           column.legacySurvey?.add(cell, line);
+          // Only these two types have several readings, of which the whole column selects one.
+          column.otherSurveys.get('number')?.add(cell, line);
+          column.otherSurveys.get('date')?.add(cell, line);
           if (column.legacySurvey !== undefined && cell !== cell.trim() && !paddedKeys.has(column))
             paddedKeys.set(column, { line, cell, reason: 'is a key with spaces around it' });
         }
       }
     }
     if (this.#table.hasIndex) this.#dropRowNumbers([...indexOffsets]);
-    // Report all problems at once: the file may take long to read.
-    const problems = this.#columns.flatMap((column) => this.#decide(column, lastLine, paddedKeys.get(column)) ?? []);
+    for (const column of this.#columns) {
+      const padded = this.#options.spaces === undefined ? paddedKeys.get(column) : undefined;
+      const isKey = this.#keyColumns.includes(column);
+      this.#readers.set(column, new CellReader(this.#file, column, { isKey, lastLine, padded }));
+    }
+    // Report all problems at once: the file may take long to read. A schema may still resolve those of inferred types.
+    const problems = [...this.#readers].flatMap(([{ otherSurveys }, { problem }]) =>
+      otherSurveys.size > 0 ? [] : (problem ?? []),
+    );
     if (problems.length > 0) throw new InputError(problems.join('\n'));
     return this;
   }
@@ -137,30 +133,6 @@ export class CsvReader {
     this.#columns = rest;
     if (offset !== 'blank')
       this.#warnings.push('The first column has no name and only numbers the rows. It is skipped.');
-  }
-
-  /** Sets the column's reading, or returns the message that says why there is none. */
-  #decide(column: Column, lastLine: number, padded: Problem | undefined): string | undefined {
-    const { verdict } = column.survey;
-    const typeOption = (type: string): string => `--type ${JSON.stringify(`${column.name}=${type}`)}`;
-    const message = ({ line, cell, reason }: Problem, advice: string): string =>
-      this.#error(line, column, `${quote(cell)} ${reason}${advice}`).message;
-    if ('reading' in verdict) {
-      const { reading, loss } = verdict;
-      this.#readings.set(column, reading);
-      if (loss !== undefined)
-        this.#warnings.push(message(loss, `, so the column stays text. To convert it, use ${typeOption(loss.type)}.`));
-      const isUndecided = padded !== undefined && reading.type === 'text' && this.#options.spaces === undefined;
-      return isUndecided ? message(padded, '. Use --spaces trim or --spaces keep') : undefined;
-    }
-    const { problem } = verdict;
-    const isKey = this.#keyColumns.includes(column);
-    const advice = [
-      isKey && problem.line === lastLine && `; for a row of totals, use --to-line ${lastLine - 1}`,
-      !isKey && problem.isMismatch && `; if it stands for a missing value, use --empty ${quote(problem.cell.trim())}`,
-      column.role !== 'expiresAt' && `; or keep the column as text with ${typeOption('text')}`,
-    ];
-    return message(problem, advice.filter(Boolean).join(''));
   }
 
   /** In a tab-separated file, `"Best" screen` is plain text. Any other cell that starts with a quote may be quoted. */
@@ -213,48 +185,55 @@ export class CsvReader {
     return lines.every((text) => text === '' || text.split(separator).length === header.cells.length);
   }
 
-  #valueOf(column: Column, cell: string, line: number): unknown {
-    const value = this.#readings.get(column)?.read(cell);
-    if (value instanceof Ambiguity) throw this.#error(line, column, `${quote(cell)} ${value.reason}`);
-    if (value === mismatch) throw this.#error(line, column, 'the file changed while it was being read');
-    return value;
+  #keyCellOf({ cells }: CsvRecord, { index }: Column): string {
+    const cell = cells[index] ?? '';
+    return this.#options.spaces === 'keep' ? cell : cell.trim();
   }
 
-  #keyPartsOf({ line, cells }: CsvRecord): unknown[] {
-    return this.#keyColumns.map((column) => {
-      const cell = cells[column.index] ?? '';
-      return keyPartOf(this.#valueOf(column, this.#options.spaces === 'keep' ? cell : cell.trim(), line));
-    });
+  /** Call it after the value has been read, because a key part has the type of its field. */
+  #keyPartsOf(record: CsvRecord): unknown[] {
+    const readers = this.#keyColumns.map((column) => this.#readers.get(column) as CellReader);
+    const parts = readers.map((reader) => keyPartOf(reader.again(this.#keyCellOf(record, reader.column))));
+    const old = readers.flatMap(({ column, legacyReading }) =>
+      legacyReading === undefined ? [] : [keyPartOf(legacyReading.read((record.cells[column.index] ?? '').trim()))],
+    );
+    // Otherwise 0.2.0 refused the file.
+    if (old.length === parts.length) this.#keyChanges.compare(parts, old, record.line);
+    return parts;
   }
 
-  #rowOf(record: CsvRecord, parts: unknown[]): Row {
+  #rowOf(record: CsvRecord): Row {
     const { line, cells } = record;
-    const fields: [string, unknown][] = [];
+    const fields: Cell[] = [];
     const own: Partial<Record<Column['role'], unknown>> = {};
-    for (const column of this.#columns) {
-      const cell = this.#cellOf(record, column);
-      if (cell === '' && !column.isNullable) continue;
-      const value = cell === '' ? null : this.#valueOf(column, cell, line);
-      if (column.role === 'field') fields.push([column.field, value]);
-      else own[column.role] = value;
+    for (const [column, reader] of this.#readers) {
+      const text = column.role === 'key' ? this.#keyCellOf(record, column) : this.#cellOf(record, column);
+      const cell = { reader, text, line, isMarked: text === '' && !isBlank(cells[column.index] ?? '') };
+      if (column.role === 'field') fields.push(cell);
+      else if (text !== '' || column.isNullable) own[column.role] = reader.use(reader.first(cell));
     }
-    if ('value' in own && fields.length > 0) {
+    if ('value' in own && fields.some(({ reader, text }) => text !== '' || reader.column.isNullable)) {
       const advice = 'To import whole rows as values, use --key key';
       throw errorAt(this.#file, line, null, `the row has both a "value" cell and other cells. ${advice}`);
     }
     try {
-      const key = ('key' in own ? parseKey(parts[0] as string) : parts) as Key;
-      const value = 'value' in own ? own.value : Object.fromEntries(fields);
+      const versions = versionFieldsOf(own);
+      // The key selects the schema, and the schema selects the types of the key's parts.
+      const asWritten =
+        'key' in own ? parseKey(own.key as string) : this.#keyColumns.map((each) => this.#keyCellOf(record, each));
+      const validator = this.#options.validatorOf?.(withPrefix(asWritten, this.#options), versions.schemaVersion);
+      const value = 'value' in own ? own.value : this.#values.of(fields, validator, this.#options);
+      const key = 'key' in own ? asWritten : (this.#keyPartsOf(record) as Key);
       const expiresAt = (own.expiresAt as Date | null) ?? undefined;
-      return rowOf({ key, value, expiresAt, ...versionFieldsOf(own) }, line, this.#options);
+      return rowOf({ key, value, expiresAt, ...versions }, line, this.#options);
     } catch (error) {
-      if (!(error instanceof DtpError || error instanceof InputError)) throw error;
+      if (error instanceof CellError || !(error instanceof DtpError || error instanceof InputError)) throw error;
       const longest = this.#columns.reduce((a, b) =>
         (cells[b.index]?.length ?? 0) > (cells[a.index]?.length ?? 0) ? b : a,
       );
       const isOfValue = error instanceof DtpError && error.code.startsWith('value');
       if (error instanceof InvalidRecord) {
-        const column = this.#columns.find(({ field }) => field === error.field);
+        const column = this.#values.columnAt(error.path);
         throw column === undefined
           ? errorAt(this.#file, line, null, error.message)
           : this.#error(line, column, error.message);

@@ -43,10 +43,11 @@ export function nameIn(heading: string): string {
   return unguard(typedHeading.exec(heading.trim())?.[1] ?? heading.trim());
 }
 
+export const folded = (text: string): string => text.normalize().toLowerCase();
+
 /** Returns -1 if there is no such column. An exact match wins over one that ignores case. */
 export function indexOfColumn(headings: readonly string[], name: string): number {
   const names = headings.map(nameIn);
-  const folded = (text: string): string => text.normalize().toLowerCase();
   return names.includes(name) ? names.indexOf(name) : names.map(folded).indexOf(folded(name));
 }
 

@@ -2,6 +2,7 @@
 import { DtpError, type Key } from '../../index.ts';
 import { droppedFields, pathText } from '../../keys/field-paths.ts';
 import { encodeKey } from '../../keys/keys.ts';
+import type { Validator } from '../../keys/schema.ts';
 import { schemaVersionFor, spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { convertedOf, decodeOf, encodeFor } from '../../keys/stored.ts';
 import type { Definitions } from '../../layers/definitions.ts';
@@ -46,9 +47,15 @@ export class RecordEncoder {
       return value;
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;
-      const [field] = (error.details['path'] ?? []) as unknown[];
-      throw new InvalidRecord((withDateAdvice(error, entry.value) as Error).message, field);
+      const path = error.details['path'] as unknown[] | undefined;
+      throw new InvalidRecord((withDateAdvice(error, entry.value) as Error).message, path);
     }
+  };
+
+  /** The schema does not describe a record that a migration function has yet to convert. */
+  readonly validatorOf = (key: Key, schemaVersion = this.#options.schemaVersion): Validator | undefined => {
+    const space = spaceOf(this.#definitions.typed(key));
+    return (schemaVersion ?? Infinity) < schemaVersionFor(space).oldestReader ? undefined : space?.validator;
   };
 
   /** Call it after the last record. */

@@ -70,7 +70,7 @@ export function registerImport(program: Command, terminal: Terminal): void {
     .option('--legacy-conversion', 'derive keys and values as dtp 0.2.0 did, even where that changes them');
   withDefinitionsOption(
     command,
-    'validate the records and update the indexes, with the spaces that this module exports',
+    'choose types, validate the records and update the indexes, with the spaces that this module exports',
   ).option('--schema-version <number>', 'with --definitions: the schema version of records that state none', versionIn);
   withBulkOptions(
     withFormatOptions(command, ['jsonl', 'json', 'csv'])
@@ -78,7 +78,7 @@ export function registerImport(program: Command, terminal: Terminal): void {
       .addOption(
         new Option('--date-order <order>', 'CSV: the order of day, month and year in 01/02/2025').choices(dateOrders),
       )
-      .option('--zone <zone>', 'CSV: the time zone of times without one: UTC, +01:00, Europe/Berlin')
+      .option('--zone <zone>', 'the time zone of times without one: UTC, +01:00, Europe/Berlin')
       .option('--first-year <year>', 'CSV: the earliest year that two digits can mean', yearIn)
       .option('--columns <names>', 'CSV: column names for a file without a header', namesIn)
       .option('--from-line <number>', 'CSV: skip the lines before this one', wholeNumber)

@@ -4,14 +4,25 @@ import type { Row } from '../../backup/rows.ts';
 import { DtpError, type Key } from '../../index.ts';
 import { formatTypedJson, fromTypedJson, NotJson, parseTypedJson, TypedJsonError } from '../data/typed-json.ts';
 import type { InputError } from '../exit-codes.ts';
+import type { DateOptions } from './cell-dates.ts';
 import { keyPartOf } from './column-survey.ts';
-import { InvalidRecord, isRecord, rowOf, versionFieldsOf, type Entries, type Entry, type KeyOptions } from './entry.ts';
+import {
+  InvalidRecord,
+  isRecord,
+  rowOf,
+  versionFieldsOf,
+  withPrefix,
+  type Entries,
+  type Entry,
+  type KeyOptions,
+} from './entry.ts';
 import { jsonRecordsOf, layoutAdvice, type JsonRecord } from './json-records.ts';
 import { fromForeignJson, parseLossless, type JsonOptions } from './json-values.ts';
 import { KeyChanges } from './key-changes.ts';
+import { fittedJson } from './schema-fit.ts';
 import { errorAt, type TextFile } from './text-file.ts';
 
-export interface JsonReadOptions extends KeyOptions, JsonOptions {
+export interface JsonReadOptions extends KeyOptions, JsonOptions, DateOptions {
   readonly legacyConversion?: boolean | undefined;
 }
 
@@ -76,7 +87,10 @@ function ownEntry(text: string, options: JsonReadOptions): Entry {
     }
   };
   const expiresAt = expiryOf(record['expiresAt'] ?? undefined);
-  return { key: decode(record['key']) as Key, value: decode(record['value']), expiresAt, ...versionFieldsOf(record) };
+  const key = decode(record['key']) as Key;
+  const versions = versionFieldsOf(record);
+  const validator = options.validatorOf?.(withPrefix(key, options), versions.schemaVersion);
+  return { key, value: fittedJson(validator, decode(record['value']), options), expiresAt, ...versions };
 }
 
 function expiryOf(time: unknown): Date | undefined {
@@ -125,5 +139,6 @@ function foreignEntry(
       if (!(error instanceof TypedJsonError)) throw error;
     }
   }
-  return { key: parts as Key, value };
+  const fitted = fittedJson(options.validatorOf?.(withPrefix(parts as Key, options), undefined), value, options);
+  return { key: partsOf(fitted) as Key, value: fitted };
 }
