@@ -1,4 +1,4 @@
-/** Index functions exist only in the application. A command finds the indexes that its `--definitions` lack, and says so. */
+/** Writes need the application's definitions to update indexes. A command finds the indexes that its `--definitions` lack, and says so. */
 import { featurePrefix, type Database, type Key } from '../../index.ts';
 import { tenantSpaceNameOf, type Definitions } from '../../layers/definitions.ts';
 import { newestVersionOf, recordForTools, requireWritable } from '../../layers/versions/newest-version.ts';

@@ -1,6 +1,6 @@
-/** `dtp list` and `dtp count`: read a key range, now or from a past snapshot. */
+/** `dtp list` and `dtp count`: read a key range or an index, now or from a past snapshot. */
 import type { Command } from 'commander';
-import type { ReadTimestamp, Listing } from '../../index.ts';
+import type { Database, Listing } from '../../index.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import {
   rangeIn,
@@ -12,15 +12,12 @@ import {
 import { isOutputTaken } from '../output/output.ts';
 import { describeRow, fieldsOfRow, parseLimit, prefixHelp, selectorOf, withRangeOptions } from './ranges.ts';
 import { hintAtOthers } from './prefix-hints.ts';
-import type { RangeOptions } from './ranges.ts';
+import { lookupFailure, lookupOf, withLookupOptions, type LookupOptions, type Selected } from './lookups.ts';
 import { machineReadable, type Terminal } from '../output/terminal.ts';
 import { instantHelp, parseInstant, staleOption } from './times.ts';
 import { checkTenantOptions } from './tenants.ts';
 
-interface CountOptions extends ConnectionOptions, DefinitionsOptions, RangeOptions {
-  readonly at?: ReadTimestamp;
-  readonly stale?: number;
-}
+interface CountOptions extends ConnectionOptions, DefinitionsOptions, LookupOptions {}
 
 interface ListOptions extends CountOptions {
   readonly limit?: number;
@@ -38,6 +35,8 @@ Examples:
                                       the last twenty keys of a family
   dtp list --space order              plain keys and families
   dtp list --tenant org:acme          the rows of one tenant
+  dtp list --space user --by city --equals Oslo
+                                      the rows with this value in an index
   dtp list --starts-with '[["order"]]'
                                       all families that start with these parts
   dtp list --starts-with user:        user:1, user:2, ...
@@ -48,7 +47,7 @@ If --limit ends the list, a cursor for the next page is written to standard erro
 
 export function registerList(program: Command, terminal: Terminal): void {
   const rangeCommand = (name: string): Command =>
-    withRangeOptions(program.command(name))
+    withLookupOptions(withRangeOptions(program.command(name)))
       .argument('[prefix]', `${prefixHelp}; by default all keys`)
       .option('--at <when>', `read a past snapshot: ${instantHelp}`, (text) => parseInstant('--at', text))
       .addOption(staleOption());
@@ -63,36 +62,44 @@ export function registerList(program: Command, terminal: Terminal): void {
     .addHelpText('after', help);
   withConnectionOptions(withDefinitionsOption(list, readingPurpose)).action(
     async (word: string | undefined, options: ListOptions) => {
-      const definitions = await definitionsOf(options);
-      const selector = rangeIn(definitions, selectorOf(options, word));
-      const { at, stale: staleMs, limit, reverse, keysOnly, cursor, json, prefix = word } = options;
-      await withDatabase(options, async (db) => {
-        await checkTenantOptions(db, options, definitions);
-        const rows = await print(
-          db.list(selector, { at, staleMs, limit, reverse, keysOnly, cursor }),
-          options,
-          terminal,
-        );
-        if (json !== true && limit !== 0 && cursor === undefined && !staleMs)
-          await hintAtOthers(db, { ...options, prefix }, rows === 0, terminal);
-      });
+      const { stale: staleMs, limit, reverse, keysOnly, cursor, json } = options;
+      const mayHint = json !== true && limit !== 0 && cursor === undefined && !staleMs;
+      await read(word, options, mayHint && terminal, (db, { selector, at }) =>
+        print(db.list(selector, { at, staleMs, limit, reverse, keysOnly, cursor }), options, terminal),
+      );
     },
   );
 
   const count = rangeCommand('count')
     .summary('count a range of keys')
     .description('Count the keys that dtp list would show.');
-  withDefinitionsOption(count, 'a module that exports the space, to count it in all tenants');
+  withDefinitionsOption(count, 'a module that exports the space, to count it in all tenants or by an index function');
   withConnectionOptions(count).action(async (word: string | undefined, options: CountOptions) => {
-    const definitions = await definitionsOf(options);
-    const selector = rangeIn(definitions, selectorOf(options, word));
-    await withDatabase(options, async (db) => {
-      await checkTenantOptions(db, options, definitions);
-      const keys = await db.count(selector, { at: options.at, staleMs: options.stale });
+    await read(word, options, options.json !== true && !options.stale && terminal, async (db, { selector, at }) => {
+      const keys = await db.count(selector, { at, staleMs: options.stale });
       terminal.out(options.json === true ? machineReadable({ count: keys }) : String(keys));
-      if (options.json !== true && !options.stale)
-        await hintAtOthers(db, { ...options, prefix: options.prefix ?? word }, keys === 0, terminal);
+      return keys;
     });
+  });
+}
+
+/** `use` resolves to the number of rows. `hints` gets the notes on similar keys that the range leaves out. */
+async function read(
+  word: string | undefined,
+  options: CountOptions,
+  hints: Terminal | false,
+  use: (db: Database, selected: Selected) => Promise<number>,
+): Promise<void> {
+  const definitions = await definitionsOf(options);
+  if ((options.by ?? options.equals) !== undefined)
+    return withDatabase(options, async (db) => {
+      await use(db, await lookupOf(db, options, word, definitions));
+    }).catch((error: unknown) => lookupFailure(error, definitions));
+  const selector = rangeIn(definitions, selectorOf(options, word));
+  await withDatabase(options, async (db) => {
+    await checkTenantOptions(db, options, definitions);
+    const rows = await use(db, { selector, at: options.at });
+    if (hints) await hintAtOthers(db, { ...options, prefix: options.prefix ?? word }, rows === 0, hints);
   });
 }
 

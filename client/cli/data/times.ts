@@ -25,7 +25,7 @@ export function spanMsOf(text: string): number | undefined {
 }
 
 /** Rejects plain digits, which `parseDate` would read as a year. */
-function dateOf(flag: string, text: string): Date | undefined {
+export function dateOf(flag: string, text: string): Date | undefined {
   try {
     return /^\s*\d+\s*$/.test(text) ? undefined : parseDate(text);
   } catch (error) {
