@@ -43,6 +43,9 @@ const has = (value: unknown, name: string): boolean => isObject(value) && Object
 /** It has 30 bits, so that V8 keeps it as a small integer. */
 export const hashOfFields = (text: string): number => hash('sha256', text, 'buffer').readUInt32BE() >>> 2;
 
+/** A short text in place of a long one. It describes no field, so the nodes compare each blind write with its row. */
+export const undescribed = (text: string): string => JSON.stringify([{ unknown: hashOfFields(text) }]);
+
 /** Undefined if the text is malformed. */
 export function parseShape(text: unknown): Shape | undefined {
   if (typeof text !== 'string' || Buffer.byteLength(text) > shapeBytesMax) return undefined;

@@ -2,6 +2,7 @@
 import { inspect } from '../inspect.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
+import { lowerCased } from './index-fields.ts';
 import { isPlainObject, type Index, type IndexBounds, type TenantFamily } from './indexes.ts';
 import type { EncodedKey } from './keys.ts';
 import { partTypeAt, type PartType } from './part-types.ts';
@@ -46,11 +47,13 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[],
   if (form === 'equals' && args.length === 0) throw invalid(`equals of the ${index.label}`, 'a value', undefined);
   if (form === 'range' && args.length > 0 && !hasBounds)
     throw invalid(`range of the ${index.label}`, 'bounds such as { start, end } as the last argument', last);
-  const parts = hasBounds ? args.slice(0, -1) : args;
+  const asIndexed = (part: unknown, position: number): unknown =>
+    index.declaration?.isLowerCase[position] === true ? lowerCased(part) : part;
+  const parts = (hasBounds ? args.slice(0, -1) : args).map(asIndexed);
   const bounds = hasBounds ? last : {};
   refuseUnknown(bounds, boundNames, `the bounds of ${index.label}`);
   const { start, after, end, through, startsWith } = bounds;
-  const encode = (bound: unknown): EncodedKey => index.encode([...parts, bound], family);
+  const encode = (bound: unknown): EncodedKey => index.encode([...parts, asIndexed(bound, parts.length)], family);
   // Without a first part, the family is left open.
   const isOpen = parts.length === 0 && family === undefined;
   const prefix = isOpen ? index.encode([]).slice(0, -1) : index.encode(parts, family);
@@ -61,9 +64,11 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[],
   if (through !== undefined) upper.push(`${encode(through)}\xff`);
   if (startsWith !== undefined) {
     if (typeof startsWith !== 'string') throw invalid('startsWith', 'a string', startsWith);
-    const stem = encode(startsWith).slice(0, isOpen ? -2 : -1);
-    lower.push(stem);
-    upper.push(`${stem}\xff`);
+    const stemOf = (text: string): EncodedKey => encode(text).slice(0, isOpen ? -2 : -1);
+    lower.push(stemOf(startsWith));
+    // A Greek capital sigma becomes ς at the end of a word, and the next letter, σ, inside one.
+    const highest = index.declaration?.isLowerCase[parts.length] === true ? startsWith.replace(/Σ$/, 'σ') : startsWith;
+    upper.push(`${stemOf(highest)}\xff`);
   }
   const narrowest = (): IndexSpan['unlimited'] => ({
     from: lower.sort().at(-1) as EncodedKey,

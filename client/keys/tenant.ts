@@ -1,6 +1,7 @@
 /** Tenants: families that hold the rows and index entries of several spaces. formats/tenant-keys.ts has their layout. */
 import { spaceIdOf } from '../formats/space-record.ts';
 import { invalid } from '../options.ts';
+import type { IndexesOnOwnFields, IndexTypes, TypesOfOwnFields } from './index-types.ts';
 import type { PlainPart } from './key-parts.ts';
 import { encodeKey, type Key } from './keys.ts';
 import type { Schema } from './schema.ts';
@@ -23,7 +24,7 @@ export interface TenantSpaceOptions<
   Name extends string = string,
   Global extends string = Name,
 > extends SpaceOptions<Value, Name> {
-  /** The schema version, from 1 to 65,535. Raise it with every change of the schema or the indexes. Default: 1. */
+  /** The schema version, from 1 to 65,535. Raise it when the indexes or the meaning of stored rows change. Default: 1. */
   version?: number | undefined;
   /** The indexes that also span all tenants. One that is in `unique` too is unique among all of them. By default there are none. */
   global?: readonly Global[] | undefined;
@@ -36,9 +37,10 @@ export interface SpaceInTenant<
   Name extends string,
   Id extends PlainPart[],
   RowId extends PlainPart[],
+  Types = unknown,
 > extends KeyMaker<Value, Input, RowId, TenantKey<Id, RowId>> {
   /** The lookups within the tenant, by index name. */
-  readonly by: Lookups<Value, Name, TenantKey<Id, RowId>>;
+  readonly by: Lookups<Value, Name, TenantKey<Id, RowId>, Types>;
 }
 
 /** A space that every tenant has. */
@@ -49,17 +51,18 @@ export interface TenantSpace<
   Global extends string = never,
   Id extends PlainPart[] = PlainPart[],
   RowId extends PlainPart[] = PlainPart[],
+  Types = unknown,
 > {
   /** The space within one tenant: `ticket.in('acme')(17)` is the key `[['org', 'acme'], 'ticket', 17]`. */
-  in(...id: Id): SpaceInTenant<Value, Input, Name, Id, RowId>;
+  in(...id: Id): SpaceInTenant<Value, Input, Name, Id, RowId, Types>;
   /** Selects the rows of the space in all tenants. */
   readonly all: () => Parts & Selecting<Value, TenantKey<Id, RowId>>;
   /** Gives a plain key its space back, for example one from a job's message. A key outside the space is refused. */
   from(key: Key): TypedKey<Value, Input, TenantKey<Id, RowId>>;
   /** The lookups across all tenants, by the name of a global index. */
-  readonly by: Lookups<Value, Global, TenantKey<Id, RowId>>;
+  readonly by: Lookups<Value, Global, TenantKey<Id, RowId>, Types>;
   /** The same space, with types for the parts of its keys: `withKey<[id: number]>()`. */
-  withKey<Typed extends PlainPart[]>(): TenantSpace<Value, Input, Name, Global, Id, Typed>;
+  withKey<Typed extends PlainPart[]>(): TenantSpace<Value, Input, Name, Global, Id, Typed, Types>;
 }
 
 /** The tenants of one name. Called with an id, it selects one of them. */
@@ -67,11 +70,15 @@ export interface Tenant<Id extends PlainPart[] = PlainPart[]> {
   (...id: Id): TenantSelector<Id>;
   /** Defines a space in every tenant, with the arguments of `space`. */
   space<Value>(name: string): TenantSpace<Value, Value, never, never, Id>;
-  space<Input, Output, Name extends string = never, Global extends Name = never>(
+  space<Input, Output, Name extends string = never, Global extends Name = never, const By = unknown>(
     name: string,
     schema: Schema<Input, Output>,
-    options?: TenantSpaceOptions<Output, Name, Global>,
-  ): TenantSpace<Output, Input, Name, Global, Id>;
+    options?: TenantSpaceOptions<Output, Name, Global> & { by?: By | undefined },
+  ): TenantSpace<Output, Input, Name, Global, Id, PlainPart[], IndexTypes<Output, By>>;
+  space<Value, Name extends string = string, Global extends Name = Name>(
+    name: string,
+    options: TenantSpaceOptions<Value, Name, Global> & { by: IndexesOnOwnFields<NoInfer<Value>> },
+  ): TenantSpace<Value, Value, Name, Global, Id, PlainPart[], TypesOfOwnFields<Value>>;
   space<Value, Name extends string = string, Global extends Name = Name>(
     name: string,
     options: TenantSpaceOptions<Value, Name, Global>,
@@ -83,7 +90,7 @@ export interface Tenant<Id extends PlainPart[] = PlainPart[]> {
  *
  * @example
  * const org = tenant<[id: string]>('org');
- * const ticket = org.space<{ status: string }>('ticket', { by: { status: (t) => t.status } });
+ * const ticket = org.space<{ status: string }>('ticket', { by: { status: 'status' } });
  * await db.set(ticket.in('acme')(17), { status: 'open' });
  */
 export function tenant<Id extends PlainPart[] = PlainPart[]>(name: string): Tenant<Id> {

@@ -40,7 +40,7 @@ const keptFieldWarning = (key: Key, path: FieldPath): string =>
   `A write of ${inspect(key)} keeps the field ${pathText(path)} of a newer row, because no schema says whether this ` +
   'program knows that field. To clear a field, set it to undefined.';
 
-export const undeclaredAdvice =
+const undeclaredAdvice =
   'If another program has added a field, raise the version there. If it was renamed, convert it with a function in a new version. ' +
   'To erase it, name it in the dropFields of a new version in migrations.';
 

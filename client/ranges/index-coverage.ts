@@ -1,14 +1,15 @@
 /**
- * Compares rows with the entries of a built index. A definition can read a row differently than the one that built the index: through
- * `migrate`, or as a version that `db.migrate` has not confirmed yet. Such a definition checks the rows before its first lookup.
+ * Compares rows with the entries of a built index. A higher version can have other functions than the one that built the index. So
+ * until `db.migrate` has confirmed the index, it checks the rows before its first lookup. The option `migrate` can change
+ * indexed values too, but no stored fact says whether it has, so a definition with it checks a sample.
  */
 import type { Router } from '../connection/routing.ts';
 import { inspect } from '../inspect.ts';
-import { isBuiltState, isConfirmed, type DefinedIndex } from '../keys/index-states.ts';
+import { haveSameFields, isBuiltState, type DefinedIndex } from '../keys/index-states.ts';
 import { otherFormOf, rowKeyIn, type Index } from '../keys/indexes.ts';
 import { decodeParts } from '../keys/key-parts.ts';
 import { encodeKey, type EncodedKey } from '../keys/keys.ts';
-import { inSpace } from '../keys/space.ts';
+import { inSpace, schemaVersionFor } from '../keys/space.ts';
 import { convertedOf, decodeOf } from '../keys/stored.ts';
 import type { OperationOptions } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -24,9 +25,11 @@ const expiryMarginMs = 10_000;
 /** The first lookup waits for the check, so its size is limited unless it needs all rows. */
 const checkedRowsMax = 20_000;
 const checkedBytesMax = 32 * 1_024 * 1_024;
+/** Of the plain keys, and again of the families. */
+export const sampleRows = 100;
 
-function expiresSoon(router: Router, { value, version }: StoredRow, moment: Moment, marginMs: number): boolean {
-  return (dueMsOf(value, version) ?? Infinity) <= router.wallMsAt(moment.at) + marginMs;
+function expiresSoon(router: Router, { value, version }: StoredRow, moment: Moment): boolean {
+  return (dueMsOf(value, version) ?? Infinity) <= router.wallMsAt(moment.at) + expiryMarginMs;
 }
 
 /** `expected` has entries with their rows. */
@@ -55,10 +58,9 @@ export function firstMissedOf(
   { space, index, family }: DefinedIndex,
   { rows, moment }: ScannedPage,
   calls: OperationOptions,
-  marginMs = expiryMarginMs,
 ): Promise<EncodedKey | undefined> {
   const expected: [EncodedKey, EncodedKey][] = [];
-  for (const row of rows.filter((each) => !expiresSoon(router, each, moment, marginMs))) {
+  for (const row of rows.filter((each) => !expiresSoon(router, each, moment))) {
     try {
       const value = decodeOf(inSpace(space, decodeParts(row.key)), row.value);
       for (const [entry, { isGlobal }] of index.entriesOf(row.key, value))
@@ -115,7 +117,6 @@ class Coverage {
       at = await this.#checkRows(router, defined, moment, undefined);
     } catch (error) {
       if (!(error instanceof DtpError) || error.code !== 'not-allowed') throw error;
-      warnOfUnchecked(router, defined, 'this user may not read the whole space');
       this.isPartial = true;
       at = 0;
     }
@@ -126,17 +127,20 @@ class Coverage {
   async #checkRows(router: Router, defined: DefinedIndex, moment: Moment, start?: EncodedKey): Promise<number> {
     let [after, at, count, bytes] = [start, Math.max(0, moment.at), 0, 0];
     let isLarge = false;
-    for await (const page of scan(router, rowsOfSpace(defined.space, defined.family), {}, { after, moment })) {
+    const { space, family } = defined;
+    const isOfOption = schemaVersionFor(space).version === 1;
+    const firstRows = isOfOption ? sampleRows : undefined;
+    const isCompared = ({ key, value }: StoredRow): boolean =>
+      !isOfOption || space.validator?.needsMigrate(convertedOf(decodeParts(key), value)) === true;
+    for await (const page of scan(router, rowsOfSpace(space, family), {}, { after, moment, firstRows })) {
       const wasLarge = isLarge;
       isLarge = count >= checkedRowsMax || bytes >= checkedBytesMax;
       if (isLarge && !wasLarge && this.needsAllRows) warnOfLongCheck(router, defined);
       if (isLarge && !this.needsAllRows) {
-        warnOfUnchecked(router, defined, `only the first ${count} rows were compared with it`);
         this.isPartial = true;
         break;
       }
-      const rows = page.rows.filter((row) => mayDiffer(defined, row));
-      const missed = await firstMissedOf(router, defined, { rows, moment: page.moment }, {});
+      const missed = await firstMissedOf(router, defined, { ...page, rows: page.rows.filter(isCompared) }, {});
       if (missed !== undefined) {
         this.#failedAfter = after;
         throw mismatchError(defined, missed);
@@ -156,18 +160,18 @@ const coverages = new WeakMap<Router, WeakMap<Index, Map<string, Coverage>>>();
 const tenantsMax = 100_000;
 const scopeOf = ({ family }: DefinedIndex): string => (family === undefined ? '' : encodeKey([family]));
 
-/** Without a version, only the rows that go through `migrate` are checked. */
-function mayDiffer({ space }: DefinedIndex, { key, value }: StoredRow): boolean {
-  return space.versioning !== undefined || space.validator?.needsMigrate(convertedOf(decodeParts(key), value)) === true;
+/** Equal declarations give the same entries, unless a migration function lies between their versions. */
+function mayDiffer({ space, index }: DefinedIndex, state: unknown): boolean {
+  const { version, oldestReader } = schemaVersionFor(space);
+  if (index.isOfTable) return false;
+  if (!isBuiltState(state)) return version > 1 || space.validator?.hasMigrate === true;
+  return version > state.version && (!haveSameFields(index, state) || oldestReader > state.version);
 }
 
 /** Whether `requireCoverage` would resolve without a request. `state` is that of the index. */
 export function isCoverageKnown(router: Router, defined: DefinedIndex, state: unknown, moment: Moment): boolean {
-  const { space, index } = defined;
-  const needsCheck =
-    space.versioning === undefined ? space.validator?.hasMigrate === true : !isConfirmed(state, defined);
-  if (!needsCheck || index.isOfTable) return true;
-  const coverage = coverages.get(router)?.get(index)?.get(scopeOf(defined));
+  if (!mayDiffer(defined, state)) return true;
+  const coverage = coverages.get(router)?.get(defined.index)?.get(scopeOf(defined));
   return coverage?.isKnownAt(moment) === true && !(coverage.isPartial && needsAllRows(defined, state));
 }
 
@@ -213,15 +217,6 @@ export function mismatchError({ space, index }: DefinedIndex, row: EncodedKey): 
     key,
     advice,
   });
-}
-
-/** A version states which indexes it keeps, and `db.migrate` checks all rows. */
-function warnOfUnchecked(router: Router, { space, index }: DefinedIndex, reason: string): void {
-  if (space.versioning !== undefined) return;
-  router.environment.warn?.(
-    `Lookups in the ${index.label} miss any row whose indexed values migrate changes, and ${reason}. ` +
-      'db.reindex(space) repairs all rows. With version and migrations in place of migrate, no check is needed.',
-  );
 }
 
 function warnOfLongCheck(router: Router, { index }: DefinedIndex): void {

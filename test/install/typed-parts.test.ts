@@ -56,3 +56,106 @@ const done: Promise<void> = db.transaction((tx) => tx.add('hits', 1));
 it('key parts, lookups and results have their types', () => {
   expect(faultsOf([{ document: 'typed-parts', line: 1, code }])).toEqual([]);
 });
+
+const declared = `
+import { space, tenant, type Space, type SpaceOptions } from 'dtp-cluster';
+import { z } from 'zod';
+
+const Invoice = z.object({
+  number: z.int(),
+  email: z.string().nullish(),
+  status: z.enum(['open', 'paid']),
+  due: z.date(),
+  address: z.object({ city: z.string(), geo: z.object({ lat: z.number() }) }).optional(),
+  tags: z.array(z.string()),
+  extra: z.record(z.string(), z.boolean()),
+});
+const invoice = space('invoice', Invoice, {
+  version: 1,
+  by: {
+    number: 'number', email: { lowerCase: 'email' }, city: 'address.city', lat: 'address.geo.lat', flag: 'extra.flag',
+    recent: ['status', 'due'], tag: { each: 'tags' }, month: (row) => [row.due.getMonth(), row.number],
+  },
+  unique: ['number'],
+});
+const { by } = invoice;
+[by.number.equals(17), by.email.equals('A'), by.city.range({ startsWith: 'O' }), by.lat.range({ start: 1 }), by.flag.equals(true)];
+[by.recent.equals('open'), by.recent.equals('open', new Date()), by.recent.range('paid', { end: Date.now() }), by.recent.range()];
+[by.recent.range({ start: 'o' }), by.tag.equals('a'), by.month.equals('any'), by.number(17)];
+const status: 'open' | 'paid' | undefined = (await db.first(by.number.equals(17)))?.value.status;
+// @ts-expect-error
+by.number.equals('17');
+// @ts-expect-error
+by.number.equals();
+// @ts-expect-error
+by.number.equals(1, 2);
+// @ts-expect-error
+by.number.range({ startsWith: '1' });
+// @ts-expect-error
+by.email.equals(null);
+// @ts-expect-error
+by.recent.equals('opened');
+// @ts-expect-error
+by.recent.range('open', { start: '2026-01-01' });
+// @ts-expect-error
+by.tag.equals(['a']);
+// @ts-expect-error
+invoice.withKey<[number]>().by.lat.equals('1');
+// @ts-expect-error
+by.other.equals(1);
+// @ts-expect-error
+space('a', Invoice, { by: { a: 'numbr' } });
+// @ts-expect-error
+space('a', Invoice, { by: { a: 'address.geo.lon' } });
+// @ts-expect-error
+space('a', Invoice, { by: { a: 'address' } });
+// @ts-expect-error
+space('a', Invoice, { by: { a: 'tags' } });
+// @ts-expect-error
+space('a', Invoice, { by: { a: { each: 'status' } } });
+// @ts-expect-error
+space('a', Invoice, { by: { a: { lowerCase: 'number' } } });
+// @ts-expect-error
+space('a', Invoice, { by: { a: 'number' }, unique: ['b'] });
+// @ts-expect-error
+space('a', Invoice, { by: { a: 'number' }, versoin: 1 });
+
+type Row = z.infer<typeof Invoice>;
+const [some, all]: [Space<Row, Row, 'number'>, Space<Row>] = [invoice, invoice];
+const options: SpaceOptions<Row> = { by: { a: 'address.city' } };
+await db.migrate([invoice, space('b', options)]).then((results) => results.map(({ built }) => built));
+
+const inTenant = tenant('org').space('invoice', Invoice, { by: { number: 'number' }, global: ['number'] });
+[inTenant.by.number.equals(1), inTenant.in('acme').by.number.equals(1)];
+// @ts-expect-error
+inTenant.by.number.equals('1');
+// @ts-expect-error
+inTenant.withKey<[number]>().in('acme').by.number.equals('1');
+
+const bare = space<Row>('bare', { by: { number: 'number', status: ['status', 'due'], month: (row) => row.due.getMonth() } });
+[bare.by.number.equals(1), bare.by.status.range('open', { start: new Date() }), bare.by.status.equals('open', 1)];
+const asBefore: Space<Row, Row, string> = bare;
+// @ts-expect-error
+bare.by.number.equals('1');
+// @ts-expect-error
+tenant('org').space<Row>('bare', { by: { number: 'number' } }).in(1).by.number.equals('1');
+// @ts-expect-error
+space<Row>('bare', { by: { city: 'address.cty' } });
+space<Row>('bare', { by: { number: 'status', tags: { each: 'tags' } } }).by.number.equals('open');
+space<Row>('bare', { by: { number: (row) => String(row.number) } }).by.number.equals('1');
+space('untyped', { by: { a: 'any.path' } }).by['a']?.equals(1);
+
+interface Tree { name: string; parent?: Tree; children: Tree[]; data: unknown }
+space<Tree>('tree', { by: { parent: 'parent.parent.name', kind: 'data.kind' } });
+const Event = z.discriminatedUnion('kind', [z.object({ kind: z.literal('a'), n: z.number() }), z.object({ kind: z.literal('b') })]);
+space('event', Event, { by: { n: ['kind', 'n'] } }).by.n.equals('b', 1);
+
+export const named = <V extends { name: string }>(name: string) => space<V>(name, { by: { name: (row) => row.name } });
+export const checked = <V extends { name: string }>(schema: z.ZodType<V, V>) =>
+  db.first(space('checked', schema, { by: { name: (row) => row.name } }).by.name.equals('a'));
+export const lookUp = <V, N extends string>(rows: Space<V, V, N>, name: N) => rows.by[name].equals(1);
+`;
+
+it('the paths of declared indexes and the values of their lookups are checked', () => {
+  expect(faultsOf([{ document: 'declared-indexes', line: 1, code: declared }])).toEqual([]);
+});

@@ -1,20 +1,14 @@
 /** Keeps the stored fields that a versioned definition does not declare. */
 import type { Router } from '../../connection/routing.ts';
-import { parseShape, undeclaredFields, type UndeclaredField } from '../../formats/declared-fields.ts';
-import { inspect } from '../../inspect.ts';
-import { acceptedAs, fieldNameOf } from '../../keys/field-paths.ts';
+import { parseShape, undeclaredFields, undescribed, type UndeclaredField } from '../../formats/declared-fields.ts';
+import { acceptedAs } from '../../keys/field-paths.ts';
 import { declaresField, firstUnproved, mayDeclareField, provesDeclared } from '../../keys/field-probes.ts';
 import { omissionOf } from '../../keys/omitted-fields.ts';
 import type { Key } from '../../keys/keys.ts';
 import type { Validator } from '../../keys/schema.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { convertedOf } from '../../keys/stored.ts';
-import {
-  unclearFieldError,
-  undeclaredAdvice,
-  withUndeclaredFields,
-  withUnknownFields,
-} from '../../keys/unknown-fields.ts';
+import { unclearFieldError, withUndeclaredFields, withUnknownFields } from '../../keys/unknown-fields.ts';
 import { readRecord } from '../../schemas/records.ts';
 import { withoutExpiry } from '../../wire/values/expiry.ts';
 import { decodeValue } from '../../wire/values/values.ts';
@@ -40,7 +34,8 @@ async function addedByOthers(
   if (open.length <= earlyProbesMax && open.every(isOwn)) return [];
   const { text } = validator.declared;
   const { fields, otherFields = [] } = await readRecord(router, space.name);
-  const others = [fields, ...otherFields].filter((each) => each !== text).map((each) => parseShape(each) ?? []);
+  const own: unknown[] = [text, undescribed(text)];
+  const others = [fields, ...otherFields].filter((each) => !own.includes(each)).map((each) => parseShape(each) ?? []);
   return open.filter((field) => others.some((other) => mayDeclareField(other, row, field.path)) && !isOwn(field));
 }
 
@@ -90,12 +85,5 @@ export async function withKeptFields(
   const erased = candidates.filter((field) => !kept.has(field));
   // Keeping or refusing these would stop the deletions of a program that runs alone.
   warnUnlessDeclared(router, key, omission.stored, unattributed(space, omission.stored, erased));
-  if (kept.size === 0) return value;
-  const names = [...new Set([...kept].map(({ path }) => fieldNameOf(path)))].slice(0, 10).join(', ');
-  writerOf(router, space).warnOnce(
-    'undeclared fields',
-    `A write of ${inspect(key)} keeps stored fields that the schema of space ${inspect(space.name)} does not declare: ` +
-      `${names}. ${undeclaredAdvice}`,
-  );
   return merged;
 }

@@ -224,7 +224,7 @@ describe('an index', () => {
 
   it('names what is wrong with a definition, a value or a lookup', async () => {
     expect(() => space('a', { by, unique: ['mail'] })).toThrow(/unique: an array of names from by/);
-    expect(() => space('a', { by: { x: 'x' } })).toThrow(/by.x: a function/);
+    expect(() => space('a', { by: { x: 7 } })).toThrow(/by.x: a field/);
     expect(() => space('a', { by, uniq: [] })).toThrow(/uniq/);
     expect(() => user.by.city(undefined)).toThrow(/index 'city' of space 'user' cannot hold undefined/);
     expect(() => user.by.city({ from: 1 })).toThrow(/from/);
