@@ -4,8 +4,8 @@ import { queue, space } from 'dtp-cluster';
 export const show = space('show', { version: 1 });
 export const seatsLeft = space('seats-left', { version: 1 });
 export const takings = space('takings', { version: 1 });
-export const booking = space('booking', { version: 1, by: { buyer: (row) => row.buyerId } });
-export const buyer = space('buyer', { version: 1, by: { email: (row) => row.email.toLowerCase() }, unique: ['email'] });
+export const booking = space('booking', { version: 1, by: { buyer: 'buyerId' } });
+export const buyer = space('buyer', { version: 1, by: { email: { lowerCase: 'email' } }, unique: ['email'] });
 export const ticketMails = queue('ticket-mails');
 
 export function announce(db, showId, { title, cents, seats }) {
@@ -48,7 +48,7 @@ export function guestList(db, showId, cursor) {
 }
 
 export async function bookingsOf(db, email) {
-  const found = await db.first(buyer.by.email.equals(email.toLowerCase()));
+  const found = await db.first(buyer.by.email.equals(email));
   if (!found) return [];
   const [, buyerId] = found.key;
   return db.list(booking.by.buyer.equals(buyerId)).toArray();
