@@ -18,7 +18,6 @@ it('a client of 0.5.0 gets errors that it knows, and cannot take the unique valu
   const [oldUser, user] = [old.space('user', options), space('user', { version: 2, ...options })];
 
   await world.settle(oldDb.set(oldUser(1), { email: 'ann' }));
-  // The lookup takes a turn, for whose end the next write waits.
   const adopted = space('user', { version: 1, ...options });
   await world.settle(db.transaction(async (tx) => tx.set('anns', await tx.count(adopted.by.email.equals('ann')))));
   await world.settle(oldDb.set(oldUser(1), { email: 'ann' }));
@@ -34,7 +33,7 @@ it('a client of 0.5.0 gets errors that it knows, and cannot take the unique valu
   expect(await codeOf(oldDb.count(oldUser.by.email.equals('bob')))).toBe('index-not-built');
 }, 600_000);
 
-it('on nodes of 0.5.0, only a write that erases a field warns, also if that was added a moment before', async () => {
+it('on nodes of 0.5.0, blind writes do not warn, and one that erases a field of a row that it has read does', async () => {
   const directory = await released(fifthRelease);
   const old = { ...(await load(directory, 'node/config.js')), ...(await load(directory, 'node/node.js')) };
   const cluster = new SimulatedCluster(['n1', 'n2', 'n3'], { seed: 'fields', settings: { partitions: 16 } });
@@ -45,7 +44,7 @@ it('on nodes of 0.5.0, only a write that erases a field warns, also if that was 
   const write = async () => {
     await Promise.all(Array.from({ length: 60 }, (_, i) => db.set(ticket(i % 20), {})));
     await db.set(['ticket', 1], { rare: 1 });
-    await db.set(ticket(1), {});
+    await db.transaction(async (tx) => tx.set(ticket(1), await tx.get(ticket(1))));
     await db.close();
   };
   await world.settle(write());
