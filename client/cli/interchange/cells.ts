@@ -61,6 +61,16 @@ function numberReading(syntax: NumberSyntax, isMarkGiven: boolean): Reading {
   };
 }
 
+/** Without `--decimal`, 1,200 might be a fraction. */
+function bigintReading({ decimal }: CellOptions): Reading {
+  const normalize = decimal && numberNormalizer({ decimal, isGrouped: true, level: 'basic' });
+  const read = (cell: string): unknown => {
+    const digits = /^([+-]?\d+)(\.0+)?$/.exec(normalize?.(cell) ?? '')?.[1] ?? cell;
+    return /^\s*[+-]?\d+\s*$/.test(digits) ? BigInt(digits) : mismatch;
+  };
+  return { type: 'bigint', read };
+}
+
 function readJson(cell: string): unknown {
   try {
     return parseTypedJson(/^(TRUE|FALSE)$/.test(cell) ? cell.toLowerCase() : cell);
@@ -107,7 +117,7 @@ export function readingsOf(
       return (['point', 'comma'] as const).map((mark) => numberReading({ decimal: mark, isGrouped, level }, false));
     }
     case 'bigint':
-      return [{ type, read: (cell) => (/^\s*[+-]?\d+\s*$/.test(cell) ? BigInt(cell) : mismatch) }];
+      return [bigintReading(options)];
     case 'boolean': {
       const form = source === 'schema' ? /^(true|false|t|f|yes|no|y|n|1|0)$/i : /^(true|false)$/i;
       return [{ type, read: (cell) => (form.test(cell.trim()) ? /[ty1]/i.test(cell) : mismatch) }];

@@ -12,8 +12,6 @@ export interface Cell {
   /** Empty for a cell without a value. */
   readonly text: string;
   readonly line: number;
-  /** The cell has a text that `--empty` names. */
-  readonly isMarked: boolean;
 }
 
 export interface CellChoice extends JsonChoice {
@@ -97,10 +95,7 @@ export class CellReader {
 
   /** What to offer a schema that has rejected the first choice. */
   others(cell: Cell): CellChoice[] {
-    if (cell.text === '') {
-      const mayBeText = !cell.isMarked && (this.#others.length > 0 || this.type === 'text');
-      return mayBeText ? [{ value: null }, { value: '' }] : [{ value: null }];
-    }
+    if (cell.text === '') return [{ value: null }];
     // As JSON, a number would escape the checks of its column.
     const options = this.#others.filter(({ reading }) => reading.type !== 'json' || /^\s*[[{]/.test(cell.text));
     return options.map((option) => this.#choiceOf(option, cell)).filter(({ value }) => value !== mismatch);

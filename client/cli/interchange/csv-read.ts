@@ -208,7 +208,7 @@ export class CsvReader {
     const own: Partial<Record<Column['role'], unknown>> = {};
     for (const [column, reader] of this.#readers) {
       const text = column.role === 'key' ? this.#keyCellOf(record, column) : this.#cellOf(record, column);
-      const cell = { reader, text, line, isMarked: text === '' && !isBlank(cells[column.index] ?? '') };
+      const cell = { reader, text, line };
       if (column.role === 'field') fields.push(cell);
       else if (text !== '' || column.isNullable) own[column.role] = reader.use(reader.first(cell));
     }

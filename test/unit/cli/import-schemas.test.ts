@@ -31,15 +31,19 @@ it('reads CSV cells as the schema asks', async () => {
       z.object({ id: z.int(), kind: z.literal('2'), v: z.number() })])`,
   });
   const csv = `ID,ZIP,Since,day,total,ok,level,note,name,age,Address.City,address.no,seen
-17,80331,2025-01-31,2025-01-31,12,1,1,,,,Oslo,4,"[""2025-01-31""]"
+17,80331,2025-01-31,2025-01-31,12,1,1,,Bo,,Oslo,4,"[""2025-01-31""]"
 18,10115,31.01.2025,2025-01-31,12345678901234567890,no,2,true,Ann,41,,,`;
   const both = { since: day, day: '2025-01-31' };
-  const first = { id: '17', zip: '80331', total: 12n, ok: true, level: '1', note: null, name: '', seen: [day] };
+  const first = { id: '17', zip: '80331', total: 12n, ok: true, level: '1', note: null, name: 'Bo', seen: [day] };
   const second = { id: '18', zip: '10115', total: 12345678901234567890n, ok: false, level: '2', note: 'true' };
   expect(await rows('a', csv)).toEqual([
     ['17', { ...both, ...first, address: { city: 'Oslo', no: '4' } }],
     ['18', { ...both, ...second, name: 'Ann', age: 41, address: null, seen: [] }],
   ]);
+  expect(await run('a', csv.replace('Bo', ''))).toMatchObject(says('column 9 (name)'));
+  const grouped = csv.replace(',12,', ',"1,200",');
+  expect(await run('a', grouped)).toMatchObject(says('column 5 (total)'));
+  expect((await rows('a', grouped, '--decimal', 'point'))[0][1].total).toBe(1_200n);
   const unclear = 'id,version,code\n007,3.9,1.234\n8,3.10,n/a';
   expect(await rows('b', unclear)).toEqual([
     [7, { id: 7, version: 3.9, code: '1.234' }],

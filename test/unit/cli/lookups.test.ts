@@ -26,7 +26,7 @@ it('looks up by declared indexes, and needs definitions only for a function', as
   const warnings = vi.spyOn(process, 'emitWarning');
   onTestFinished(() => warnings.mockRestore());
   expect(await idsOf(by('recent', '--equals', 'open', '--start', '2030-01-01'))).toEqual([]);
-  expect(await idsOf(by('mail', '--equals', 'ann@x'))).toEqual([1]);
+  expect(await idsOf(by('mail', '--equals', 'ANN@X'))).toEqual([1]);
   expect(await idsOf(by('zip', '--equals', '80331'))).toEqual([1, 2]);
   expect(await idsOf(by('zip', '--equals', '99999'))).toEqual([]);
   expect(await idsOf(by('zip'))).toEqual([3, 1, 2]);
