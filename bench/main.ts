@@ -39,6 +39,7 @@ const commands = new Map<string, () => Promise<(program: Command) => void>>([
   ['overload', async () => (await import('./overload/command.ts')).registerOverload],
   ['order-entry', async () => (await import('./order-entry/command.ts')).registerOrderEntry],
   ['read-mostly', async () => (await import('./read-mostly/command.ts')).registerReadMostly],
+  ['tables', async () => (await import('./tables/command.ts')).registerTables],
   ['soak', async () => (await import('./soak/command.ts')).registerSoak],
   ['instructions', async () => (await import('./instructions/command.ts')).registerInstructions],
   ['idle', async () => (await import('./idle.ts')).registerIdle],
@@ -84,6 +85,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- networks --part simulated
   npm run bench -- overload --part simulated --nodes 3
   npm run bench -- order-entry --target plain,serializable
+  npm run bench -- tables --rows 30000 --step list,count
   npm run bench -- soak --minutes 5
   npm run bench -- instructions --workload put
   npm run bench -- micro

@@ -51,7 +51,11 @@ async function until({ db }: Site, holds: (node: Status) => boolean): Promise<vo
 export const inSync = (site: Site): Promise<void> =>
   until(site, ({ founded, doubtful }) => founded === true && doubtful === null);
 
-export const checkpointed = (site: Site): Promise<void> => until(site, ({ store }) => store?.overlayBytes === 0);
+const isCheckpointed = ({ store }: Status): boolean => store?.overlayBytes === 0;
+
+export const checkpointed = (site: Site): Promise<void> => until(site, isCheckpointed);
+
+export const hasCheckpointed = async ({ db }: Site): Promise<boolean> => (await db.status()).every(isCheckpointed);
 
 /** The processor time lasts until checkpoints have written the effects of `work`. */
 export const costOn = (site: Site, keys: number, work: () => Promise<unknown>): Promise<Cost> =>

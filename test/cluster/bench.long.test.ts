@@ -43,6 +43,12 @@ describe('the benchmarks', () => {
     expect(code).toBe(0);
   });
 
+  it('tables: gets the same answers as PostgreSQL', async () => {
+    const { code, output } = await bench('tables', '--rows', '2000', '--target', 'present,postgres', '--out', directory);
+    expect(output).toContain('delete-indexed');
+    expect(code).toBe(0);
+  });
+
   it('order-entry: pass the audits of every target', async () => {
     const { code, output } = await bench('order-entry', '--items', '100', '--warehouses', '1', '--rounds', '1', '--seconds', '1', '--warm-up', '0', '--out', directory);
     expect(output).toContain('All that was acknowledged is there.');
