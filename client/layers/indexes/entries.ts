@@ -24,7 +24,16 @@ export function storedEntriesOf(
   oversized?: DtpError[],
 ): Entries {
   if (value === null) return new Map();
-  const decoded = decodeOf(inSpace(space, decodeParts(row)), value);
+  return entriesOfValue(row, decodeOf(inSpace(space, decodeParts(row)), value), indexes, oversized);
+}
+
+/** The same for a decoded value. */
+export function entriesOfValue(
+  row: EncodedKey,
+  decoded: unknown,
+  indexes: readonly Index[],
+  oversized?: DtpError[],
+): Entries {
   const entries: Entries = new Map();
   for (const index of indexes) {
     try {

@@ -11,8 +11,8 @@ import type { Version } from '../../wire/messages/transaction.ts';
 import { withFixedExpiry } from '../../wire/values/expiry.ts';
 import { repairRows, type Job } from './passes.ts';
 
-/** Every further write of a row gets a later version. */
-export async function timestampOfRows({ db, space, calls }: Job): Promise<Version> {
+/** Of the plain keys and of the families. Every further write of a row gets a later version than that of its range. */
+export async function timestampsOfRows({ db, space, calls }: Job): Promise<Version[]> {
   const router = routerOf(db);
   const pages = rowsOfSpace(space).map((rows) => {
     const { range } = selectionOf(rows, router.view.partitions);
@@ -23,7 +23,7 @@ export async function timestampOfRows({ db, space, calls }: Job): Promise<Versio
       isUrgent: true,
     }).next(1);
   });
-  return Math.min(...(await Promise.all(pages)).map(({ at }) => at));
+  return (await Promise.all(pages)).map(({ at }) => at);
 }
 
 /** It scans the keys, because a build can take longer than the nodes keep history. */

@@ -1,74 +1,140 @@
 /**
- * Finds out whether a built index has exactly the entries that a definition gives the rows.
+ * Finds the rows whose entries in one index may differ from those that a definition gives them.
  *
  * Reading the entries of each row would cost as much as writing them. So a scan of the rows and a scan of the entries are summed
- * up in buckets first. Sums also differ where the application has written between the scans, so those buckets are compared exactly.
+ * up in buckets, and only the buckets that differ are compared exactly. They also differ where the application has written between
+ * the scans. docs/how-features-work.md explains why such a write cannot hide a difference.
  */
+import { hash } from 'node:crypto';
 import { isBuiltState } from '../../keys/index-states.ts';
 import { rowKeyIn, type Index } from '../../keys/indexes.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
-import type { SpaceDefinition } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
-import type { Handle } from '../../layers/handle.ts';
-import { staleAmong } from '../../layers/indexes/passes.ts';
-import type { OperationOptions } from '../../options.ts';
+import type { Entries } from '../../layers/indexes/entries.ts';
+import {
+  entriesPlan,
+  removeStale,
+  repairRows,
+  staleAmong,
+  type Job,
+  type RowPlan,
+  type StaleEntry,
+} from '../../layers/indexes/passes.ts';
 import { firstMissedOf } from '../../ranges/index-coverage.ts';
 import { entriesOfIndexes, rowsOfSpace, type Scanned, type ScannedPage, type StoredRow } from '../../ranges/scan.ts';
 import { routerOf } from '../../router-of.ts';
 import { xxh32 } from '../../wire/placement/xxh32.ts';
+import { dueMsOf } from '../../wire/values/expiry.ts';
 import { entriesIfKnown } from './row-plans.ts';
+
+export type Pages = (selectors: Scanned[]) => AsyncIterable<ScannedPage>;
+type Reader = Pick<Job, 'db' | 'space' | 'calls'>;
 
 const buckets = 2 ** 20;
 
 export class IndexComparison {
-  readonly #db: Handle;
-  readonly #space: SpaceDefinition;
-  readonly #index: Index;
-  readonly #calls: OperationOptions;
-  readonly #sums = new Int32Array(buckets);
+  readonly index: Index;
+  /** Its space has only this index. */
+  readonly #reader: Reader;
+  /** 64 bits for each bucket, because a difference that cancels out would never be repaired. */
+  readonly #sums = new Int32Array(2 * buckets);
   #differing = 0;
 
-  constructor(db: Handle, space: SpaceDefinition, index: Index, calls: OperationOptions) {
-    this.#db = db;
-    this.#space = { ...space, indexes: [index] };
-    this.#index = index;
-    this.#calls = calls;
+  constructor({ db, space, calls }: Reader, index: Index) {
+    this.index = index;
+    this.#reader = { db, space: { ...space, indexes: [index] }, calls };
   }
 
-  /** Call it for each entry that the definition gives a row. The stored entry then cancels it out. */
-  add(entry: EncodedKey, row: EncodedKey): void {
-    const bucket = xxh32(row) % buckets;
-    const before = this.#sums[bucket] as number;
-    const after = before ^ xxh32(entry + row);
-    this.#sums[bucket] = after;
-    this.#differing += Number(after !== 0) - Number(before !== 0);
+  /** Call it once for each row, before `addStored`. */
+  addRow({ row, entries }: RowPlan): void {
+    for (const [entry, { index }] of entries) if (index === this.index) this.#add(entry, row.key, row);
+  }
+
+  /** Each stored entry cancels out that of its row. */
+  async addStored(pagesOf: Pages): Promise<void> {
+    for await (const { rows } of pagesOf(this.#entries))
+      for (const entry of rows) this.#add(entry.key, this.#rowOf(entry), entry);
+  }
+
+  get differs(): boolean {
+    return this.#differing > 0;
+  }
+
+  mayDiffer(row: EncodedKey): boolean {
+    return this.#differsAt(positionOf(row));
+  }
+
+  /** The entries that their rows do not produce, a page at a time. */
+  async *staleEntries(pagesOf: Pages): AsyncGenerator<StaleEntry[], void> {
+    const entriesOf = ({ key, value }: StoredRow): Entries | undefined =>
+      entriesIfKnown(this.#reader.space, key, value);
+    for await (const { rows, moment } of pagesOf(this.#entries)) {
+      const suspects = rows.filter((entry) => this.mayDiffer(this.#rowOf(entry)));
+      yield await staleAmong(this.#reader, { rows: suspects, moment }, entriesOf);
+    }
   }
 
   /** Entries that a write without the definition has left behind are no difference, because lookups skip them. */
-  async isEqual(pagesOf: (selectors: Scanned[]) => AsyncIterable<ScannedPage>): Promise<boolean> {
-    const [db, space, index, calls] = [this.#db, this.#space, this.#index, this.#calls];
-    const entries = entriesOfIndexes(space, [index.name]);
-    const rowOf = ({ key, value }: StoredRow): EncodedKey =>
-      rowKeyIn(index, key, decodeOf(index.stateKey, value)) ?? '';
-    for await (const { rows } of pagesOf(entries)) for (const entry of rows) this.add(entry.key, rowOf(entry));
-    if (this.#differing === 0) return true;
+  async isEqual(pagesOf: Pages): Promise<boolean> {
+    if (!this.differs) return true;
+    const { db, space, calls } = this.#reader;
     for await (const { rows, moment } of pagesOf(rowsOfSpace(space))) {
-      const page = { rows: rows.filter(({ key }) => this.#mayDiffer(key)), moment };
-      if ((await firstMissedOf(routerOf(db), { space, index }, page, calls)) !== undefined) return false;
+      const page = { rows: rows.filter(({ key }) => this.mayDiffer(key)), moment };
+      if ((await firstMissedOf(routerOf(db), { space, index: this.index }, page, calls)) !== undefined) return false;
     }
     // Under a version no write leaves an entry behind, and a row can be newer than its entries.
-    const isEnforced = isBuiltState(await db.get(index.stateKey, calls));
+    const isEnforced = isBuiltState(await db.get(this.index.stateKey, calls));
     // If an earlier version gives a row more entries, its lookups would miss the rows that this one writes.
-    for await (const { rows, moment } of pagesOf(entries)) {
-      const page = { rows: rows.filter((entry) => this.#mayDiffer(rowOf(entry))), moment };
-      const stale = await staleAmong({ db, space, calls }, page, ({ key, value }) => entriesIfKnown(space, key, value));
+    for await (const stale of this.staleEntries(pagesOf))
       if (stale.some((entry) => entry.isOfOtherDefinition === true || (isEnforced && entry.hasRow === true)))
         return false;
-    }
     return true;
   }
 
-  #mayDiffer(row: EncodedKey): boolean {
-    return this.#sums[xxh32(row) % buckets] !== 0;
+  get #entries(): Scanned[] {
+    return entriesOfIndexes(this.#reader.space, [this.index.name]);
+  }
+
+  #rowOf({ key, value }: StoredRow): EncodedKey {
+    return rowKeyIn(this.index, key, decodeOf(this.index.stateKey, value)) ?? '';
+  }
+
+  /** `stored` is the row or the entry, which must have the same expiry. */
+  #add(entry: EncodedKey, row: EncodedKey, stored: StoredRow): void {
+    const digest = hash('sha1', `${entry}${row} ${dueMsOf(stored.value, stored.version)}`, 'binary');
+    const at = positionOf(row);
+    this.#differing -= Number(this.#differsAt(at));
+    (this.#sums[at] as number) ^= wordAt(digest, 0);
+    (this.#sums[at + 1] as number) ^= wordAt(digest, 4);
+    this.#differing += Number(this.#differsAt(at));
+  }
+
+  #differsAt(at: number): boolean {
+    return this.#sums[at] !== 0 || this.#sums[at + 1] !== 0;
   }
 }
+
+/** Makes the indexes exact. Precondition: the comparisons have all rows, as they were while the definition's version was in force. */
+export async function repairIndexes(job: Job, comparisons: readonly IndexComparison[], pagesOf: Pages): Promise<void> {
+  for (const comparison of comparisons) await comparison.addStored(pagesOf);
+  job.afterStep();
+  const differing = comparisons.filter(({ differs }) => differs);
+  if (differing.length === 0) return;
+  const space = { ...job.space, indexes: differing.map(({ index }) => index) };
+  // The rows are counted already.
+  const repairing: Job = { ...job, space, plan: (row) => entriesPlan(space, row), counts: { ...job.counts } };
+  for await (const { rows, moment } of pagesOf(rowsOfSpace(space))) {
+    const suspects = rows.filter(({ key }) => differing.some((comparison) => comparison.mayDiffer(key)));
+    await repairRows(repairing, { rows: suspects, moment });
+  }
+  for (const comparison of differing)
+    for await (const stale of comparison.staleEntries(pagesOf)) await removeStale(repairing, stale);
+}
+
+const positionOf = (row: EncodedKey): number => 2 * (xxh32(row) % buckets);
+
+const wordAt = (text: string, at: number): number =>
+  (text.charCodeAt(at) << 24) |
+  (text.charCodeAt(at + 1) << 16) |
+  (text.charCodeAt(at + 2) << 8) |
+  text.charCodeAt(at + 3);

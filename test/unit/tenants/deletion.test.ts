@@ -64,11 +64,11 @@ describe('the deletion of a tenant', () => {
       { nodes: 7 },
     ));
 
-  it('by erase is finished by a migration', () =>
+  it('by erase is finished by a migration that must write its rows', () =>
     run(async ({ db }) => {
       await db.setMany(upTo(510).map((n) => [tally.in('a')(n), n]));
       await expect(db.erase(org('a'), { onProgress: stop })).rejects.toThrow('stopped');
-      await db.migrate(tenant('org').space('tally', { version: 2 }));
+      await db.migrate(tenant('org').space('tally', { version: 2, migrations: { 2: (n) => n } }));
       expect(await db.count(org('a'))).toBe(0);
     }));
 });
