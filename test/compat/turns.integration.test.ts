@@ -30,7 +30,7 @@ describe.each(['user', 'org/user'])('builds of the index functions of %s', (name
       await expect(set(db, define(withoutTag), 'bob')).rejects.toMatchObject({ code: 'space-outdated' });
     }));
 
-  it('the nodes commit no lookup that the other build has made incomplete', () =>
+  it('a transaction does not commit if the other build has made its lookup incomplete', () =>
     run(async ({ cluster }) => {
       const db = await old.connect(cluster);
       const other = await old.connect(cluster);
