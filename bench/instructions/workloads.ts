@@ -5,6 +5,7 @@ import type { Space } from '../../client/keys/space.ts';
 import { OrderEntry } from '../order-entry/application.ts';
 import { perform, upTo, type Inputs, type Kind, type Sizes } from '../order-entry/inputs.ts';
 import type { Library } from '../order-entry/rows.ts';
+import { loadManyRows, manyRowsCounts } from './many-rows.ts';
 import { loadShortLists, shortListCounts } from './short-lists.ts';
 
 /** The number of counted calls. */
@@ -19,7 +20,7 @@ const spaceCounts = {
   versionedSchemaPut: 500,
   guardedPut: 500,
 } as const;
-export const callCounts = { ...usualCounts, ...spaceCounts, ...shortListCounts } as const;
+export const callCounts = { ...usualCounts, ...spaceCounts, ...shortListCounts, ...manyRowsCounts } as const;
 export type WorkloadName = keyof typeof callCounts;
 export const workloadNames = Object.keys(callCounts) as WorkloadName[];
 export const usualWorkloads = Object.keys(usualCounts) as WorkloadName[];
@@ -81,6 +82,7 @@ export async function loadWorkloads(
   const by = { owner: (row: Ticket): number => row.owner };
   return {
     ...(await loadShortLists(library, db, names)),
+    ...(await loadManyRows(handles, inputs, names)),
     spacePut: inSpace({}),
     versionedPut: inSpace({ version: 2 }),
     indexedUpdate: inSpace({ by }),
