@@ -15,7 +15,7 @@ import { pack } from 'fdb-tuple';
 import { Buffer } from 'node:buffer';
 import { inspect } from '../inspect.ts';
 import { decodeParts, type KeyPart } from './key-parts.ts';
-import { writeBinary } from '../wire/binary-string.ts';
+import { readBinary, writeBinary } from '../wire/binary-string.ts';
 import { codeAt } from '../wire/code-at.ts';
 import { DtpError } from '../wire/errors.ts';
 import { partCode } from '../wire/placement/families.ts';
@@ -45,7 +45,7 @@ const scratch = Buffer.alloc(limits.keyBytesMax);
 export function encodeKey(key: Key): EncodedKey {
   const length = typeof key === 'string' ? writeString(0, key, 0, key) : writeTuple(key);
   if (length > limits.keyBytesMax) throw tooLarge(key, length);
-  return scratch.toString('latin1', 0, length);
+  return readBinary(scratch, 0, length);
 }
 
 /** The key that `encodeKey` made this of; a tuple of one string comes back as that string. */

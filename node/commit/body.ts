@@ -5,6 +5,7 @@
  * to look inside asks here; the bytes themselves are the memo's key, so coordinator, participant and ledger of one
  * node share one parse, and the memo lives no longer than the bytes do.
  */
+import { limits } from '../../client/wire/limits.ts';
 import { decodeBody, encodeBody } from '../../client/wire/messages/codec.ts';
 import { withPartitionsOf, type KeyRange } from '../../client/wire/placement/key-range.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
@@ -20,6 +21,8 @@ export interface ParsedBody {
   /** What the transaction saw, key by key as in `readKeys`; 0 for absent. */
   readonly readVersions: readonly Version[];
   readonly readPartitions: readonly number[];
+  /** The indexes of the reads whose keys are not written. Locks and timestamps cover the others as writes. */
+  readonly onlyRead: readonly number[];
   readonly writeKeys: readonly Key[];
   readonly writeValues: readonly Value[];
   readonly writePartitions: readonly number[];
@@ -94,20 +97,23 @@ function parse(body: Body, partitionOf: (key: Key) => number): ParsedBody {
   const writeKeys = column<Key>(writes, 0);
   const writePartitions = writeKeys.map(partitionOf);
   // Usually the same keys are read and written. Both lists then share each string, so that lookups hash it only once.
-  let readsOtherKeys = false;
+  let onlyRead: number[] = none;
   let writeOf: Map<Key, number> | undefined;
   const readPartitions = readKeys.map((key, i) => {
     const write = key === writeKeys[i] ? i : (writeOf ??= positionsOf(writeKeys)).get(key);
-    readsOtherKeys ||= write === undefined;
-    if (write === undefined) return partitionOf(key);
+    if (write === undefined) {
+      if (onlyRead === none) onlyRead = [];
+      onlyRead.push(i);
+      return partitionOf(key);
+    }
     readKeys[i] = writeKeys[write] as Key;
     return writePartitions[write] as number;
   });
   const ranges = listed === undefined ? none : rangesOf(listed);
-  const ofKeys = distinct(readsOtherKeys ? writePartitions.concat(readPartitions) : writePartitions);
+  const ofKeys = distinctPartitions(onlyRead === none ? writePartitions : writePartitions.concat(readPartitions));
   return {
-    readKeys, readVersions: column<Version>(reads, 1), readPartitions, writeKeys, writeValues: column<Value>(writes, 1), writePartitions,
-    partitions: ranges.length === 0 ? ofKeys : withPartitionsOf(ranges, ofKeys), others, ranges, dueMs, writeOffsets,
+    readKeys, readVersions: column<Version>(reads, 1), readPartitions, onlyRead, writeKeys, writeValues: column<Value>(writes, 1),
+    writePartitions, partitions: ranges.length === 0 ? ofKeys : withPartitionsOf(ranges, ofKeys), others, ranges, dueMs, writeOffsets,
   };
 }
 
@@ -142,6 +148,20 @@ export function distinct<T>(items: T[]): T[] {
   for (let i = 1; isDistinct && i < items.length; i++) isDistinct = items.indexOf(items[i] as T) === i;
   if (isDistinct) return items;
   return items.length <= 64 ? items.filter((item, i) => items.indexOf(item) === i) : [...new Set(items)];
+}
+
+/** All zero between calls. */
+const isSeen = new Uint8Array(limits.partitionsMax);
+
+function distinctPartitions(partitions: number[]): number[] {
+  if (partitions.length <= 8) return distinct(partitions);
+  const firsts: number[] = [];
+  for (const partition of partitions) {
+    if (isSeen[partition] === 0) firsts.push(partition);
+    isSeen[partition] = 1;
+  }
+  for (const partition of firsts) isSeen[partition] = 0;
+  return firsts;
 }
 
 /** `[...map].flat()` is many times slower. */

@@ -293,7 +293,7 @@ export class LmdbTable implements Table {
   }
 
   write(puts: readonly Put[], done: (error?: Error) => void): void {
-    for (const [key, value] of puts) {
+    for (const { 0: key, 1: value } of puts) {
       // Such a key comes from the repair of a damaged row, which LMDB cannot remove.
       if (value === null && key.length > tableKeyBytesMax) return runLater(() => done(oversizeKey(key.length)));
       if (key.length === 0 || key.length > tableKeyBytesMax) throw new RangeError(`a key has 1 to ${tableKeyBytesMax} bytes, not ${key.length}`);
@@ -303,7 +303,7 @@ export class LmdbTable implements Table {
     const database = this.#database;
     let previous: Promise<boolean> | null = null;
     const committed = despiteFakeTimers(() => database.batch(() => {
-      for (const [key, value] of puts) {
+      for (const { 0: key, 1: value } of puts) {
         const put = value === null ? database.remove(key) : database.put(key, value);
         // The puts of a turn share a promise, which is rejected beside the batch's own.
         if (put !== previous) put.catch(() => {});

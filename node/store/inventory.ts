@@ -70,7 +70,7 @@ export class InventoriedTable implements Table {
 
   /** Batches come in order, and one that was refused comes again before any other, so what they leave is known when they are given. */
   write(puts: readonly Put[], done: (error?: Error) => void): void {
-    for (const [key, value] of puts) if (!bulkKinds.includes(key[0] as number)) this.#note(key, value);
+    for (const put of puts) if (!bulkKinds.includes(put[0][0] as number)) this.#note(...put);
     const account = { rows: this.#shares.size, sum: this.#sum };
     if (account.rows === this.#written.rows && account.sum === this.#written.sum) return this.metadata.write(puts, done);
     this.metadata.write([...puts, bookkeepingPut(inventoryKey, Buffer.from(JSON.stringify(account)))], (error) => {

@@ -30,7 +30,7 @@ export class MetadataCopy {
 
   /** Repairs are added here, in the order of the writes, so that none can replace a newer value. */
   write(puts: readonly Put[], done: (error?: Error) => void): void {
-    for (const [key, row] of puts) if (isMetadata(key)) this.#remember(key, row);
+    for (const put of puts) if (isMetadata(put[0])) this.#remember(...put);
     if (this.#corrupt.size === 0) return this.#table.write(puts, done);
     const names = [...this.#corrupt];
     const repairs = names.map((name): Put => [Buffer.from(name, 'latin1'), this.#rows.get(name) ?? null]);

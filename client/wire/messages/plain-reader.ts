@@ -5,6 +5,7 @@
  * its extension types build regular expressions, errors and cyclic objects.
  */
 import { Buffer } from 'node:buffer';
+import { readBinary } from '../binary-string.ts';
 import { limits } from '../limits.ts';
 import { nameAt, nameBytesMax } from '../names.ts';
 
@@ -151,5 +152,5 @@ function shortKeyIn(bytes: Buffer, start: number, end: number): string | null {
     }
     keyBytes[length++] = byte;
   }
-  return keyBytes.toString('latin1', 0, length);
+  return readBinary(keyBytes, 0, length);
 }

@@ -18,7 +18,7 @@ const bytesPerUnitMax = 3;
 const bytes = Buffer.alloc(4_096);
 const fields = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 /** Up to this length, a loop is faster than a native call. */
-const loopLengthMax = 32;
+const loopLengthMax = 20;
 
 /** A node hashes the same key several times in a row. */
 let lastText = '';

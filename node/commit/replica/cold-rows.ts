@@ -21,20 +21,17 @@ export function waitsForRows(
   retry: () => void,
   operands = none,
 ): boolean {
-  const { readKeys, readPartitions, writeKeys, writePartitions, partitions, ranges } = body;
+  const { readKeys, readPartitions, onlyRead, writeKeys, writePartitions, partitions, ranges } = body;
   const { cold } = store;
   const { isCold } = cold.pages;
   // One row stays within the bound of a turn, even if the table turns out to be cold.
-  const rows = readKeys.length + writeKeys.length - Number(readKeys[0] === writeKeys[0]);
+  const rows = onlyRead.length + writeKeys.length;
   if (!isCold && ranges.length === 0 && rows <= 1) return false;
   const read = (): void => {
     const { holds } = store.versions;
     cold.each(writeKeys, (key, i) => topology.keeps(writePartitions[i] as number) && store.head(key));
     if (purpose === 'install') return;
-    cold.each(
-      readKeys,
-      (key, i) => key !== writeKeys[i] && topology.keeps(readPartitions[i] as number) && store.head(key),
-    );
+    cold.each(onlyRead, (i) => topology.keeps(readPartitions[i] as number) && store.head(readKeys[i] as Key));
     if (!holds.isLoaded) cold.each(partitions, (partition) => holds.load(partition));
     // No cache keeps the rest, so a warm table would read it twice.
     if (!isCold) return;

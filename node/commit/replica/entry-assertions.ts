@@ -86,8 +86,8 @@ function assertFollowsAll(
   timestamp: number,
   id: TxnId,
 ): void {
-  const { readKeys, readPartitions, writeKeys, writePartitions } = body;
-  for (let i = 0; i < readKeys.length; i++) {
+  const { readKeys, readPartitions, onlyRead, writeKeys, writePartitions } = body;
+  for (const i of onlyRead) {
     const partition = readPartitions[i] as number;
     if (!topology.isMine(partition)) continue;
     invariant(

@@ -177,7 +177,7 @@ export class Ledger implements JournalOwner {
   timestampFor(body: ParsedBody, proposed: number): number {
     const { present } = this.#topology;
     let timestamp = proposed;
-    for (let i = 0; i < body.readKeys.length; i++) {
+    for (const i of body.onlyRead) {
       const partition = body.readPartitions[i] as number;
       if (present.isMine(partition)) timestamp = Math.max(timestamp, this.latestVersion(partition, body.readKeys[i] as Key) + 1);
     }
@@ -355,7 +355,7 @@ export class Ledger implements JournalOwner {
     if (!this.#topology.knows(txn.epoch)) return; // It is replayed, and its outcome follows: else its view would be needed still.
     this.rangeLocks.lock(txn, body.ranges);
     const began = this.#topology.at(txn.epoch);
-    for (let i = 0; i < body.readKeys.length; i++) {
+    for (const i of body.onlyRead) {
       if (began.isMine(body.readPartitions[i] as number)) this.locks.lockShared(body.readKeys[i] as Key, txn);
     }
     for (let i = 0; i < body.writeKeys.length; i++) {
@@ -370,7 +370,7 @@ export class Ledger implements JournalOwner {
     const ready: (() => void)[] = [];
     for (const key of body.writeKeys) if (isHoldKey(key)) this.heldKeys.decided(txn, key);
     this.rangeLocks.release(txn, ready);
-    for (const key of body.readKeys) this.locks.release(key, txn, ready);
+    for (const i of body.onlyRead) this.locks.release(body.readKeys[i] as Key, txn, ready);
     for (const key of body.writeKeys) this.locks.release(key, txn, ready);
     for (const action of ready) action();
   }

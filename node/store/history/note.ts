@@ -4,7 +4,7 @@
  * Little-endian: hash (u32), version, until (float64), partition, key length (u16), value length or a marker (i32), key,
  * value.
  */
-import { writeBinary } from '../../../client/wire/binary-string.ts';
+import { readBinary, writeBinary } from '../../../client/wire/binary-string.ts';
 import { codeAt } from '../../../client/wire/code-at.ts';
 import { EXPIRED } from '../../../client/wire/messages/range-messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
@@ -58,13 +58,16 @@ export function packedBytes(key: Key, value: Note['value']): number {
 
 /** Writes the note with `value` in place of its own. */
 export function pack({ bytes, fields }: Packed, at: number, hash: number, note: Note, value: Note['value']): void {
-  const keyBytes = writeBinary(bytes, at + headerBytes, note.key);
+  // V8 inlines a DataView's setters only if their arguments are computed before the method is looked up.
+  const { key, version, until, partition } = note;
+  const keyBytes = writeBinary(bytes, at + headerBytes, key);
+  const length = value ? value.length : -1 - markerOf(value);
   fields.setUint32(at, hash, true);
-  fields.setFloat64(at + 4, note.version, true);
-  fields.setFloat64(at + 12, note.until, true);
-  fields.setUint16(at + 20, note.partition, true);
+  fields.setFloat64(at + 4, version, true);
+  fields.setFloat64(at + 12, until, true);
+  fields.setUint16(at + 20, partition, true);
   fields.setUint16(at + 22, keyBytes, true);
-  fields.setInt32(at + 24, value ? value.length : -1 - markerOf(value), true);
+  fields.setInt32(at + 24, length, true);
   if (value) bytes.set(value, at + headerBytes + keyBytes);
 }
 
@@ -93,7 +96,7 @@ export function noteAt({ bytes, fields }: Packed, at: number, key: Key | null): 
   const valueAt = at + headerBytes + fields.getUint16(at + 22, true);
   const length = fields.getInt32(at + 24, true);
   return {
-    key: key ?? bytes.toString('latin1', at + headerBytes, valueAt),
+    key: key ?? readBinary(bytes, at + headerBytes, valueAt),
     partition: fields.getUint16(at + 20, true),
     version: versionAt(fields, at),
     until: fields.getFloat64(at + 12, true),
