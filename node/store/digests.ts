@@ -54,6 +54,8 @@ export class Digests implements Tree {
   readonly leavesPerPartition: number;
   /** Rows of 16 leaves that a partition has. */
   readonly branchesPerPartition: number;
+  /** Called for each `change`, with the leaf counted over all partitions. */
+  onBulkChange: (leaf: number) => void = () => {};
   /** Lanes a and b of leaf after leaf, partition after partition. */
   readonly #lanes: BigUint64Array;
   /** Bits of a slot that tell nothing of its leaf. */
@@ -87,6 +89,12 @@ export class Digests implements Tree {
 
   /** Adds an item to a leaf and takes another away; zero lanes for none. */
   change(partition: number, leaf: number, addA: bigint, addB: bigint, takeA: bigint, takeB: bigint): void {
+    this.changeKey(partition, leaf, addA, addB, takeA, takeB);
+    this.onBulkChange(partition * this.leavesPerPartition + leaf);
+  }
+
+  /** The same for a caller that tells the key filter which key has changed (filter/key-filter.ts). */
+  changeKey(partition: number, leaf: number, addA: bigint, addB: bigint, takeA: bigint, takeB: bigint): void {
     const at = (partition * this.leavesPerPartition + leaf) * 2;
     // The elements would wrap by themselves, but with `asUintN` V8 computes in registers and allocates nothing.
     this.#lanes[at] = BigInt.asUintN(64, (this.#lanes[at] as bigint) + addA - takeA);
@@ -159,6 +167,10 @@ export class Digests implements Tree {
   isEmpty(partition: number): boolean {
     const laneCount = this.leavesPerPartition * 2;
     return this.#lanes.subarray(partition * laneCount, (partition + 1) * laneCount).every((lane) => lane === 0n);
+  }
+
+  get isAllEmpty(): boolean {
+    return new Uint32Array(this.#lanes.buffer).every((half) => half === 0);
   }
 
   /** The leaves that make one row of the table, as `load` takes them. */

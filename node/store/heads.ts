@@ -2,30 +2,52 @@
  * A bounded memory of what the table holds: the heads of keys lately asked for or written, absent ones included.
  * Validation asks for the version of every key that a transaction touches, and a miss in the table costs 5 µs.
  * It mirrors the table alone: versions in the overlay cover it.
+ *
+ * The oldest entry goes first. That costs a busy key one read now and then, which is less than ordering the keys by use.
  */
-import { LRUCache } from 'lru-cache';
-import type { Key } from '../../client/wire/messages/transaction.ts';
+import type { Key, Value } from '../../client/wire/messages/transaction.ts';
+import type { Row } from './rows.ts';
 import type { Head } from './types.ts';
 
 /** Stands for a key that the table does not have. */
-export const absent: Head = { version: 0, tombstone: true, checksum: 0 };
+export const absent: Head = headOf({ version: 0, tombstone: true, checksum: 0 });
 
 export function isTombstone({ version, tombstone }: Head): boolean {
   return tombstone && version > 0;
 }
 
-/** What an entry takes, about. */
-export const headBytes = 200;
+/** The key filter may grow to so many bytes for each of `headCacheEntries`. */
+export const filterBytesPerHead = 128;
+/** What an entry takes, about, with its share of the filter. */
+export const headBytes = 200 + filterBytesPerHead;
 
 /** A `Map` of V8 ends at 2^24 entries: it throws at the next one. */
 const entriesBound = 16_000_000;
+const evictionsPerTurnover = 64;
+
+/** History keeps a replaced value until the next checkpoint, and only the overlay's entry for the key holds writes back. */
+const keptValueBytesMax = 512;
+/** The write usually comes much sooner. A value keeps a whole pool of buffers alive, so it must not stay long. */
+const valueTicks = 4;
+const headsPerValue = 16;
+
+interface CachedHead extends Head {
+  value: Value | undefined;
+}
+
+function headOf({ version, tombstone, checksum }: Head): CachedHead {
+  return { version, tombstone, checksum, value: undefined };
+}
 
 export class HeadCache {
-  readonly #heads: LRUCache<Key, Head>;
+  readonly #heads = new Map<Key, Head>();
+  readonly #entriesMax: number;
+  #withValues: CachedHead[] = [];
+  #withOlderValues: CachedHead[] = [];
+  #ticks = 0;
 
   constructor(entriesMax: number) {
-    // `max` would allocate room for all entries at once; with `maxSize` the cache grows as it fills.
-    this.#heads = new LRUCache({ maxSize: Math.min(Math.max(1, entriesMax), entriesBound), sizeCalculation: () => 1 });
+    this.#entriesMax = Math.min(Math.max(1, entriesMax), entriesBound);
   }
 
   /** Undefined if nothing is known of the key; `absent` if the table is known not to have it. */
@@ -37,12 +59,42 @@ export class HeadCache {
     this.#heads.clear();
   }
 
-  set(key: Key, head: Head): void {
+  /** The head keeps a small value for a moment. If a write follows, the history need not read the row again. */
+  set(key: Key, row: Row | undefined): Head {
+    const head = row === undefined ? absent : headOf(row);
+    this.#heads.set(key, head);
+    if (this.#heads.size > this.#entriesMax) this.#evict();
+    if (row?.value && row.value.length <= keptValueBytesMax && headsPerValue * this.#withValues.length < this.#entriesMax) {
+      (head as CachedHead).value = row.value;
+      this.#withValues.push(head as CachedHead);
+    }
+    return head;
+  }
+
+  /** In bulk, because a Map is slow to find its first entry after many deletions. */
+  #evict(): void {
+    let left = Math.ceil(this.#entriesMax / evictionsPerTurnover);
+    for (const key of this.#heads.keys()) {
+      this.#heads.delete(key);
+      if (--left === 0) return;
+    }
+  }
+
+  /** Makes a cached head the last to go. */
+  renew(key: Key, head: Head): void {
+    this.#heads.delete(key);
     this.#heads.set(key, head);
   }
 
   /** What is remembered of the key, if anything is, is this from now on. */
   update(key: Key, head: Head): void {
-    if (this.#heads.has(key)) this.#heads.set(key, head);
+    if (this.#heads.has(key)) this.#heads.set(key, head.version === 0 ? absent : headOf(head));
+  }
+
+  tick(): void {
+    if (++this.#ticks % valueTicks !== 0) return;
+    for (const head of this.#withOlderValues) head.value = undefined;
+    this.#withOlderValues = this.#withValues;
+    this.#withValues = [];
   }
 }

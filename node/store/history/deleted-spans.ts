@@ -50,7 +50,7 @@ interface Search {
 const levelOfStoredSpans = 4;
 const rowKey = metaKey('deleted');
 /** In units of `checkpointSliceKeys`, which is 500. A seek costs about as much as visiting the smallest span. */
-const sizes = { spanKeysMin: 1 / 32, deletionsPerSearch: 1 / 8, spansMax: 16, searchRowsPerTick: 4 } as const;
+const sizes = { spanKeysMin: 1 / 32, deletionsPerSearch: 1 / 2, spansMax: 16, searchRowsPerTick: 4 } as const;
 const searchesMax = 1_024;
 const rowsPerSeek = 16;
 

@@ -21,6 +21,7 @@ import { healingBugs } from './bugs/healing.ts';
 import { holdingBugs } from './bugs/holding.ts';
 import { joiningBugs } from './bugs/joining.ts';
 import { keepingBugs } from './bugs/keeping.ts';
+import { keyFilterBugs } from './bugs/key-filter.ts';
 import { ledgerBugs } from './bugs/ledger.ts';
 import { schemaBugs } from './bugs/schemas.ts';
 import { listingBugs } from './bugs/listing.ts';
@@ -52,7 +53,7 @@ export const catalogue: readonly PlantedBug[] = [
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs, ...pairBatchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...localReadBugs, ...keepingBugs, ...joiningBugs, ...holdingBugs,
-  ...copyingBugs, ...compactingBugs, ...coldReadBugs, ...consistentReadBugs, ...lookupBugs,
+  ...copyingBugs, ...compactingBugs, ...coldReadBugs, ...consistentReadBugs, ...lookupBugs, ...keyFilterBugs,
   ...refillingBugs, ...soleReplicaBugs, ...segmentBugs, ...shortcutBugs, ...evacuatingBugs,
   ...auditBugs, ...encryptingBugs,
   ...queueBugs, ...workflowBugs, ...gatewayBugs, ...ledgerBugs, ...schemaBugs, ...backupBugs, ...largeLeafBugs, ...loadingBugs,

@@ -13,9 +13,9 @@ export const healingBugs: readonly PlantedBug[] = [
     wrong: 'A version that replaces one in the overlay doesn’t change the digest.',
     patches: [{
       module: versions,
-      find: 'this.digests.change($partition, $leaf, $itemA, $itemB, $wasA, $wasB);',
+      find: 'this.digests.changeKey($partition, $leaf, $itemA, $itemB, $wasA, $wasB);',
       where: ['$covered: OverlayEntry | undefined'],
-      replace: 'if ($covered === undefined) this.digests.change($partition, $leaf, $itemA, $itemB, $wasA, $wasB);',
+      replace: 'if ($covered === undefined) this.digests.changeKey($partition, $leaf, $itemA, $itemB, $wasA, $wasB);',
     }],
   },
   {
@@ -25,8 +25,8 @@ export const healingBugs: readonly PlantedBug[] = [
     wrong: 'A version that replaces another is added to the digest, and the other one not taken away: it tells what was ever here.',
     patches: [{
       module: versions,
-      find: 'this.digests.change($partition, $leaf, $itemA, $itemB, $wasA, $wasB)',
-      replace: 'this.digests.change($partition, $leaf, $itemA, $itemB, 0n, 0n)',
+      find: 'this.digests.changeKey($partition, $leaf, $itemA, $itemB, $wasA, $wasB)',
+      replace: 'this.digests.changeKey($partition, $leaf, $itemA, $itemB, 0n, 0n)',
     }],
   },
   {

@@ -73,9 +73,9 @@ export const storingBugs: readonly PlantedBug[] = [
     wrong: 'Deleting a key doesn’t change the digest, so a replica that missed it never learns of it.',
     patches: [{
       module: versions,
-      find: 'this.digests.change($partition, $leaf, $itemA, $itemB, $wasA, $wasB);',
+      find: 'this.digests.changeKey($partition, $leaf, $itemA, $itemB, $wasA, $wasB);',
       where: ['value: $value'],
-      replace: 'if ($value !== null) this.digests.change($partition, $leaf, $itemA, $itemB, $wasA, $wasB);',
+      replace: 'if ($value !== null) this.digests.changeKey($partition, $leaf, $itemA, $itemB, $wasA, $wasB);',
     }],
   },
   {
