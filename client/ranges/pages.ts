@@ -51,6 +51,8 @@ export class Pager {
   /** The timestamp of the first page. */
   firstAt: number | null = null;
   isDone = false;
+  /** While this is set, requests have the flag `onlyPage`. */
+  isOnlyPage = false;
 
   constructor(router: Router, ask: Ask, scan: Scan) {
     this.#router = router;
@@ -115,12 +117,16 @@ export class Pager {
 
   /** Fetches the first page again from a majority, with current data or at a timestamp that a node has reported. */
   startOver(limit: number, at: number = NEWEST): Promise<Page> {
+    this.rewind(at);
+    return this.next(limit);
+  }
+
+  rewind(at: number = NEWEST): void {
     this.#rest = this.#scan.range;
     this.#rows = 0;
     this.firstAt = null;
     this.isDone = false;
     this.moment = { at, line: this.moment.line };
-    return this.next(limit);
   }
 
   /**
@@ -172,8 +178,10 @@ export class Pager {
   #question({ from, to, first, end }: KeyRange, limit: number, moreFlags = 0): PageRequest {
     const { at, line, isDate = false, staleMs } = this.moment;
     const isLong = this.#rows >= limits.pageRowsMax && this.#scan.isUrgent !== true;
-    const flags =
-      this.#scan.flags | moreFlags | (isLong ? RangeFlag.bulk | RangeFlag.hold : 0) | (isDate ? RangeFlag.date : 0);
+    let flags = this.#scan.flags | moreFlags;
+    if (isLong) flags |= RangeFlag.bulk | RangeFlag.hold;
+    if (isDate) flags |= RangeFlag.date;
+    if (this.isOnlyPage) flags |= RangeFlag.onlyPage;
     return {
       route: this.#route,
       isWatch: false,

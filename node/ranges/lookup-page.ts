@@ -30,6 +30,8 @@ export interface Lookup {
   readonly scanEntries: (wanted: ScanWanted) => void;
   /** Null if the client reads all rows itself. */
   readonly mayRead: ((key: Key) => boolean) | null;
+  /** The client reads no further page at this timestamp. */
+  readonly isOnlyPage: boolean;
   /** `rows` may lack some, which the client then reads at the page's timestamp. */
   readonly done: (entries: Page<PackedRows>, rows: PackedRows | undefined) => void;
 }
@@ -89,7 +91,8 @@ export class LookupPage {
   #readRowsOf(page: Page<PackedRows>): boolean {
     const { topology, scans, pageRowsMax: limit } = this.#options;
     const { keys, areAll } = this.#targetsOf(page.rows);
-    const isWhole = areAll && page.next === null && this.#lookup.entries.limit > 0;
+    const { entries, isOnlyPage } = this.#lookup;
+    const isWhole = areAll && (page.next === null || isOnlyPage) && entries.limit > 0;
     const needsSpace = this.#isOpen && this.#isVersioned && !isWhole && this.#spaceAt === undefined;
     const known = this.#isOpen || this.#rows?.page.upTo === this.#at ? this.#rows?.range.only : undefined;
     const needsRows = keys.some((key) => known?.has(key) !== true);

@@ -29,7 +29,7 @@ export async function page(db: Handle<unknown>, selector: Selector, options: Pag
   const isReverse = flagOf('reverse', options.reverse);
   const reverse = cursor === undefined ? isReverse : isReverseCursor(cursor);
   // One more row shows whether another page follows.
-  const list = db.list(selector, { ...options, reverse, limit: limit + 1 });
+  const list = db.list(selector, { ...options, cursor, reverse, limit: limit + 1 });
   const rows: Row[] = [];
   for await (const row of list) if (rows.push(row) === limit) break;
   const afterPage = list.cursor;

@@ -39,6 +39,8 @@ export const RangeFlag = {
   lookup: 2_048,
   /** If the key `from` exists, the answer may have only that entry, and no timestamp. */
   uniqueEntry: 4_096,
+  /** No further page of this lookup will be read, so the timestamp need not cover the rows of later pages. */
+  onlyPage: 8_192,
 } as const;
 
 /** A `KeyRange`. */

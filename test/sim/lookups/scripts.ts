@@ -1,6 +1,15 @@
 /** The cases of lookups that random runs seldom reach. */
 import assert from 'node:assert/strict';
-import { featurePrefix, space, type Database, type Key, type Transaction } from '../../../client/index.ts';
+import {
+  featurePrefix,
+  space,
+  tenant,
+  type Database,
+  type Key,
+  type ListOptions,
+  type Row,
+  type Transaction,
+} from '../../../client/index.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { present } from '../../../client/ranges/instant.ts';
 import { asking } from '../../../client/ranges/page-call.ts';
@@ -9,6 +18,7 @@ import { readAt } from '../../../client/ranges/point-read.ts';
 import { select } from '../../../client/ranges/selector.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { ticksPerMs } from '../../../client/wire/instants.ts';
+import { fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { RangeFlag } from '../../../client/wire/messages/range-messages.ts';
 import { allOf } from '../../../node/testing/plan/releases.ts';
@@ -25,6 +35,8 @@ const users = (more: { version?: number; unique?: 'email'[] } = {}) =>
   });
 const [plain, versioned] = [users(), users({ version: 1 })];
 const team = versioned.by.team.equals(1);
+const org = tenant<[number]>('org');
+const notes = org.space<string, 'text'>('note', { by: { text: (text) => text } });
 const threeGroups = { nodes: 3, replicationFactor: 1, partitions: 8 };
 const alone = { nodes: 1, replicationFactor: 1 };
 
@@ -75,13 +87,46 @@ function aheadOfIndex(prepare: (scene: Scene) => Promise<() => Promise<number | 
 }
 
 const timestampOf =
-  (limit: number) =>
+  (options: ListOptions) =>
   async ({ db }: Scene) =>
   async () => {
-    const list = db.list(team, { limit });
+    const list = db.list(team, options);
     await list.toArray();
     return list.at;
   };
+
+/** `read` returns rows 0 to 3, of which a different one has just been updated each time. */
+const seesUpdates = (read: (db: Database) => Promise<Row<User>[]>, prepare = async (_db: Database) => {}): Script => ({
+  shape: threeGroups,
+  async run({ db, sleep }) {
+    await fill(db, 4);
+    await prepare(db);
+    for (let id = 0; id < 4; id++) {
+      await sleep(1_000);
+      const version = await updateAhead(db, id);
+      assert.equal((await read(db))[id]?.version, version, `the lookup misses the update of row ${id}`);
+    }
+  },
+});
+
+/** Leaves the entries of these rows behind. */
+async function deletePlainly(db: Database, ids: number[]): Promise<void> {
+  await db.setMany(ids.map((id) => [plain(id), { email: `gone${id}`, team: 1 }]));
+  for (const id of ids) await db.delete(['user', id]);
+}
+
+/** Returns the kinds of scans of rows that the nodes make from now on. */
+function rowScansIn(cluster: Scene['cluster']): Set<'keys' | 'space'> {
+  const scans = new Set<'keys' | 'space'>();
+  cluster.rules.push({
+    received({ message }) {
+      if (message[0] === Tag.scan && fieldsOf(message).from.startsWith(encodeKey(['user'])))
+        scans.add('keys' in namesOf(message) ? 'keys' : 'space');
+    },
+    sent() {},
+  });
+  return scans;
+}
 
 export const lookupScripts = {
   'an update writes only the entries that it changes': {
@@ -277,7 +322,7 @@ export const lookupScripts = {
           ahead,
           cluster.ids.filter((id) => !ahead.includes(id)),
         );
-        const list = db.list(team, { limit: 1 });
+        const list = db.list(team, { limit: 1, cursor: undefined });
         const rows = list.toArray();
         await sleep(20);
         const writing = db.transaction((tx) => visit(tx, versioned(0)));
@@ -289,8 +334,136 @@ export const lookupScripts = {
     },
   },
 
-  'the only page covers the updates of its rows': aheadOfIndex(timestampOf(10)),
-  'the first page covers the updates of later rows': aheadOfIndex(timestampOf(1)),
+  'the only page covers the updates of its rows': aheadOfIndex(timestampOf({ limit: 10 })),
+  'the first page covers the updates of later rows': aheadOfIndex(timestampOf({ limit: 1, cursor: undefined })),
+  'a limit above the page size covers later pages': seesUpdates((db) =>
+    db.list(team, { limit: 4, pageSize: 1 }).toArray(),
+  ),
+  'the cursor of db.page covers later pages': seesUpdates(async (db) => {
+    const { rows, next } = await db.page(team, { limit: 1 });
+    return [...rows, ...(await db.list(team, { cursor: next }).toArray())];
+  }),
+  'a limited list covers the updates of its rows': seesUpdates(
+    (db) => db.list(team, { limit: 4 }).toArray(),
+    (db) => fill(db, 8).then(() => {}),
+  ),
+  'a limited list covers the rows that replace stale entries': {
+    shape: threeGroups,
+    async run(scene) {
+      await deletePlainly(scene.db, [-4, -3, -2, -1]);
+      await seesUpdates((db) => db.list(team, { limit: 4 }).toArray()).run(scene);
+    },
+  },
+
+  'a local lookup in a tenant needs no other group': {
+    shape: { nodes: 5, partitions: 8 },
+    async run({ db, cluster, sleep }) {
+      const router = routerOf(db);
+      const groupOf = (key: Key) => router.groupOf(router.partitionOf(encodeKey(key)));
+      await db.migrate(notes);
+      const state = groupOf(select(notes.in(0).by.text.range(), 8).lookup!.index.stateKey);
+      const lost = (id: number) => state.filter((node) => !groupOf(notes.in(id)(1)).includes(node));
+      const id = Array.from({ length: 50 }, (_, i) => i).find((each) => lost(each).length === 2)!;
+      await db.set(notes.in(id)(1), 'x');
+      await sleep(1_500);
+      for (const node of lost(id)) cluster.world.network.partition([node], [...cluster.ids, 'c1']);
+      await sleep(3_000);
+      assert.equal(await db.count(notes.in(id).by.text.equals('x'), { staleMs: 1_000, timeoutMs: 1_500 }), 1);
+    },
+  },
+
+  'a replica that is cut off serves local lookups': {
+    async run({ db, cluster, sleep, useOnly }) {
+      await Promise.all([fill(db, 1), db.set(notes.in(0)(1), 'x')]);
+      await useOnly('n1');
+      const local = { staleMs: 30_000, timeoutMs: 500 };
+      const counts = () => Promise.all([db.count(team, local), db.count(notes.in(0).by.text.equals('x'), local)]);
+      await counts();
+      await sleep(2_000);
+      cluster.world.network.partition(['n1'], ['n2', 'n3']);
+      await sleep(2_000);
+      assert.deepEqual(await counts(), [1, 1]);
+    },
+  },
+
+  'first and a limited list do not scan the space': {
+    async run({ db, cluster, sleep }) {
+      await fill(db, 5);
+      await db.first(team);
+      await sleep(200);
+      const scans = rowScansIn(cluster);
+      assert.equal((await db.first(team))?.key[1], 0);
+      assert.equal((await db.list(team, { limit: 2, reverse: true }).toArray()).length, 2);
+      assert.deepEqual([...scans], ['keys']);
+    },
+  },
+
+  'a count reads no rows, also in a snapshot': {
+    shape: alone,
+    async run({ db, cluster, sleep }) {
+      await fill(db, 5);
+      await db.count(team);
+      await sleep(200);
+      const [snapshot, scans] = [await db.snapshot(), rowScansIn(cluster)];
+      const { version } = await db.set(versioned(0), { email: '0', team: 2 });
+      await db.delete(versioned(1));
+      const counts = [await snapshot.count(team), await db.count(team, { at: version }), await db.count(team)];
+      assert.deepEqual(counts, [5, 4, 3]);
+      assert.deepEqual([...scans], []);
+    },
+  },
+
+  'a count skips the entries of rows that were deleted before the first version': {
+    shape: alone,
+    async run({ db }) {
+      await deletePlainly(db, [-1]);
+      await fill(db, 2);
+      assert.equal(await db.count(team), 2);
+      const second = users({ version: 2 });
+      await db.migrate(second);
+      assert.equal(await db.count(second.by.team.equals(1)), 2);
+    },
+  },
+
+  'a count skips the stale entries of a space that adopts a version': {
+    shape: alone,
+    async run({ db }) {
+      await db.set(plain(0), { email: '0', team: 1 });
+      await db.set(users({ unique: [] })(0), { email: '0', team: 1 });
+      await deletePlainly(db, [1]);
+      const before = await db.snapshot();
+      assert.equal(await db.count(team), 1);
+      await db.migrate(versioned);
+      const emails = versioned.by.email.range();
+      assert.deepEqual([await db.count(team), await db.count(emails), await before.count(team)], [1, 1, 1]);
+    },
+  },
+
+  'a count skips a row that has expired before its entry': {
+    shape: alone,
+    async run({ db, sleep }) {
+      await fill(db, 2);
+      await db.set(versioned(1), { email: '1', team: 1 }, { expireInMs: 5 });
+      await sleep(10);
+      assert.equal(await db.get(versioned(1)), undefined);
+      const between = await db.snapshot();
+      const { index } = select(team, 2).lookup!;
+      assert.equal(await between.count(index.keyOf([1])), 2);
+      assert.equal(await between.count(team), 1);
+    },
+  },
+
+  'a count skips the entries that the deletion of a tenant has left': {
+    shape: alone,
+    async run({ db }) {
+      const note = notes.in(0);
+      await db.set(note(1), 'x');
+      const onProgress = (): never => assert.fail('interrupted');
+      await assert.rejects(db.deleteAll(org(0), { onProgress }));
+      assert.equal(await db.count(note.by.text.equals('x')), 0);
+    },
+  },
+
   'a local page covers the updates before its bound': aheadOfIndex(async ({ db, sleep }) => {
     const scan = { range: select(team, 8).range, moment: { ...present, staleMs: 300 }, flags: RangeFlag.lookup };
     return async () => {

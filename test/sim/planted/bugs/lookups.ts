@@ -3,6 +3,7 @@ import type { PlantedBug } from '../bug.ts';
 import type { Trial } from '../hunt-run.ts';
 
 const page = 'node/ranges/lookup-page.ts';
+const lookup = 'client/ranges/lookup.ts';
 const point = 'node/ranges/unique-entry.ts';
 const unchanged = 'client/layers/indexes/unchanged-entries.ts';
 
@@ -51,6 +52,31 @@ export const lookupBugs: readonly PlantedBug[] = [
     page,
     '$page.next === null',
     'true',
+  ]),
+  scripted('lookup-goes-on-uncovered', 'A list that has skipped entries continues after its only page.', [
+    lookup,
+    '$decoded?.size === $limit',
+    'true',
+  ]),
+  scripted('lookup-cursor-uncovered', 'The timestamp of a cursor covers only the rows of the first page.', [
+    'client/ranges/list.ts',
+    "!('cursor' in $options)",
+    'true',
+  ]),
+  scripted('lookup-counts-leftovers', 'A count includes the entries of rows that were deleted without a version.', [
+    lookup,
+    '$trust.state.isClean !== true',
+    'false',
+  ]),
+  scripted('lookup-counts-expired', 'A count includes an entry whose row has expired.', [
+    lookup,
+    'summaryOf($rows).firstDueMs !== Infinity',
+    'false',
+  ]),
+  scripted('lookup-counts-deleted-tenant', 'A count includes the entries that the deletion of a tenant has left.', [
+    lookup,
+    'versioning === undefined || tenant !== undefined',
+    'versioning === undefined',
   ]),
   scripted('lookup-of-released-client', 'The timestamp for a released client covers only the entries.', [
     'node/ranges/client-ranges.ts',
