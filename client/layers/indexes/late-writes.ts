@@ -1,30 +1,12 @@
 /** A writer without an index learns of it only once it is built. So a build also covers the rows that were written behind its scan. */
 import { inspect } from '../../inspect.ts';
-import { present } from '../../ranges/instant.ts';
 import { asking } from '../../ranges/page-call.ts';
-import { Pager } from '../../ranges/pages.ts';
 import { readMany } from '../../ranges/read-many.ts';
-import { rowsOfSpace, scan, selectionOf } from '../../ranges/scan.ts';
+import { rowsOfSpace, scan } from '../../ranges/scan.ts';
 import { routerOf } from '../../router-of.ts';
-import { RangeFlag } from '../../wire/messages/range-messages.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { withFixedExpiry } from '../../wire/values/expiry.ts';
 import { repairRows, type Job } from './passes.ts';
-
-/** Of the plain keys and of the families. Every further write of a row gets a later version than that of its range. */
-export async function timestampsOfRows({ db, space, calls }: Job): Promise<Version[]> {
-  const router = routerOf(db);
-  const pages = rowsOfSpace(space).map((rows) => {
-    const { range } = selectionOf(rows, router.view.partitions);
-    return new Pager(router, asking(router, calls), {
-      range,
-      moment: present,
-      flags: RangeFlag.keysOnly,
-      isUrgent: true,
-    }).next(1);
-  });
-  return (await Promise.all(pages)).map(({ at }) => at);
-}
 
 /** It scans the keys, because a build can take longer than the nodes keep history. */
 export async function repairLateWrites(job: Job, since: Version): Promise<void> {

@@ -8,6 +8,7 @@
 import { hash } from 'node:crypto';
 import { isBuiltState } from '../../keys/index-states.ts';
 import { rowKeyIn, type Index } from '../../keys/indexes.ts';
+import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import type { Entries } from '../../layers/indexes/entries.ts';
@@ -21,13 +22,20 @@ import {
   type StaleEntry,
 } from '../../layers/indexes/passes.ts';
 import { firstMissedOf } from '../../ranges/index-coverage.ts';
-import { entriesOfIndexes, rowsOfSpace, type Scanned, type ScannedPage, type StoredRow } from '../../ranges/scan.ts';
+import {
+  entriesOfIndexes,
+  rowsOfSpace,
+  type Scanned,
+  type ScannedPage,
+  type ScanOptions,
+  type StoredRow,
+} from '../../ranges/scan.ts';
 import { routerOf } from '../../router-of.ts';
 import { xxh32 } from '../../wire/placement/xxh32.ts';
 import { dueMsOf } from '../../wire/values/expiry.ts';
 import { entriesIfKnown } from './row-plans.ts';
 
-export type Pages = (selectors: Scanned[]) => AsyncIterable<ScannedPage>;
+export type Pages = (selectors: Scanned[], options?: ScanOptions) => AsyncIterable<ScannedPage>;
 type Reader = Pick<Job, 'db' | 'space' | 'calls'>;
 
 const buckets = 2 ** 20;
@@ -52,7 +60,7 @@ export class IndexComparison {
 
   /** Each stored entry cancels out that of its row. */
   async addStored(pagesOf: Pages): Promise<void> {
-    for await (const { rows } of pagesOf(this.#entries))
+    for await (const { rows } of pagesOf(this.#entries, { keysOnly: !this.index.isUnique }))
       for (const entry of rows) this.#add(entry.key, this.#rowOf(entry), entry);
   }
 
@@ -95,8 +103,10 @@ export class IndexComparison {
     return entriesOfIndexes(this.#reader.space, [this.index.name]);
   }
 
+  /** Unless the index is unique, the key of an entry ends with that of its row. */
   #rowOf({ key, value }: StoredRow): EncodedKey {
-    return rowKeyIn(this.index, key, decodeOf(this.index.stateKey, value)) ?? '';
+    const { index } = this;
+    return rowKeyIn(index, key, index.isUnique ? decodeOf(index.stateKey, value) : decodeParts(key).at(-1)) ?? '';
   }
 
   /** `stored` is the row or the entry, which must have the same expiry. */

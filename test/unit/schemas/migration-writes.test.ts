@@ -1,7 +1,8 @@
 /** A migration writes only the rows and entries that change, and still leaves every index exact. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { featurePrefix, space, tenant } from '../../../client/index.ts';
+import { IndexComparison } from '../../../client/schemas/migration/index-comparison.ts';
 import { run } from './programs.ts';
 
 const ids = Array.from({ length: 30 }, (_, id) => id);
@@ -83,6 +84,30 @@ it.each([false, true])('repairs a kept index for a row that was written after th
     expect(await db.count(next.by.price.equals(1.5))).toBe(1);
   }),
 );
+
+it('removes the entry of a row that came and went after the check', () =>
+  run(async ({ db, cluster, sleep }) => {
+    const older = define({ version: 1, by: { ...by, shelf: 'shelf' } });
+    const next = define({ version: 2 }, Item.extend({ code: z.string().toLowerCase() }));
+    await db.set(older(1), { code: 'a', shelf: 0, price: 1 });
+    const other = await cluster.connect();
+    const migrating = other.migrate(next);
+    await sleep(600);
+    await db.set(older(2), { code: 'B', shelf: 0, price: 1 });
+    // This is what a deletion through the newer definition leaves.
+    await db.transaction((tx) => (tx.claim('item', 1), tx.delete(['item', 2])));
+    await migrating;
+    expect(await db.reindex(next, { dryRun: true })).toEqual({ rows: 1, ...exact });
+  }));
+
+it('reads the entries of an index once if nothing is written meanwhile', () =>
+  run(async ({ db }) => {
+    await fill(db);
+    const scans = vi.spyOn(IndexComparison.prototype, 'addStored');
+    onTestFinished(() => scans.mockRestore());
+    await db.migrate(define({ version: 2, by: { ...by, shelf: 'shelf' } }));
+    expect(scans.mock.contexts.map(({ index }) => index.name)).toEqual(['code', 'price', 'shelf']);
+  }));
 
 it('gives entries the expiry that a plain write has given their row', () =>
   run(async ({ db }) => {

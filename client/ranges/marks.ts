@@ -1,0 +1,31 @@
+/** Tells whether ranges have changed since an earlier moment, without reading their rows. */
+import type { Router } from '../connection/routing.ts';
+import type { OperationOptions } from '../options.ts';
+import type { Transaction } from '../transaction/transaction.ts';
+import { RangeFlag } from '../wire/messages/range-messages.ts';
+import type { Version } from '../wire/messages/transaction.ts';
+import { present } from './instant.ts';
+import { asking } from './page-call.ts';
+import { Pager } from './pages.ts';
+import { selectionOf, type Scanned } from './scan.ts';
+import type { Selection } from './selector.ts';
+
+/** Every further write in the range gets a later version than `at`. */
+export interface Mark extends Pick<Selection, 'range' | 'gap'> {
+  readonly at: Version;
+}
+
+export function marksOf(router: Router, selectors: readonly Scanned[], calls: OperationOptions): Promise<Mark[]> {
+  const mark = async (selector: Scanned): Promise<Mark> => {
+    const { range, gap } = selectionOf(selector, router.view.partitions);
+    const wanted = { range, moment: present, flags: RangeFlag.keysOnly, isUrgent: true };
+    const { at } = await new Pager(router, asking(router, calls), wanted).next(1);
+    return { range, gap, at };
+  };
+  return Promise.all(selectors.map(mark));
+}
+
+/** The transaction then conflicts if a key of these ranges was written or deleted since, or if the history does not reach back. */
+export function requireUnchanged(tx: Transaction, marks: readonly Mark[]): void {
+  for (const { range, gap, at } of marks) Object.assign(tx.footprint.list(range, gap), { to: range.to, at });
+}
