@@ -11,13 +11,16 @@ import { encodeKey, type EncodedKey, type Key, type KeyPart } from '../keys/keys
 import { inSpace } from '../keys/space.ts';
 import { flagOf, invalid, refuseUnknown, type WriteOptions } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
+import type { FlatRows } from '../transaction/carried.ts';
 import type { Transaction } from '../transaction/transaction.ts';
 import { DtpError } from '../wire/errors.ts';
 import { familyOf } from '../wire/placement/families.ts';
 import { endOfKeys } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
 import { inTableOrder } from '../wire/placement/table-order.ts';
-import { RowReader } from '../wire/messages/packed-rows.ts';
+import { each as eachOf } from '../wire/messages/flat.ts';
+import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
+import type { Value, Version } from '../wire/messages/transaction.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import { warnOfFamilies, warnOfLongerFamilies } from './families-warning.ts';
 import { present } from './instant.ts';
@@ -37,6 +40,13 @@ export interface DeleteAllOptions extends WriteOptions {
   everything?: boolean | undefined;
   /** Called after each batch with the number of keys deleted so far. */
   onProgress?: ((deleted: number) => void) | undefined;
+}
+
+/** `value` is null if only the keys are listed. */
+interface Listed {
+  readonly key: EncodedKey;
+  readonly version: Version;
+  readonly value: Value;
 }
 
 type Run = (fn: (tx: Transaction) => void, options: WriteOptions) => Promise<void>;
@@ -59,7 +69,7 @@ const batchesAtOnce = 4;
 /** The keys that are sorted together. The first windows are small, so that the deletion starts at once. */
 const windowGrowth = 32;
 const windowBytesMax = 32 * 1_024 * 1_024;
-const keyOverheadBytes = 64;
+const rowOverheadBytes = 100;
 
 export async function deleteAll(
   router: Router,
@@ -85,23 +95,29 @@ export async function deleteAll(
       'Give both bounds, of the same type as the keys to delete. To delete keys of all types, add { everything: true }.';
     throw new DtpError('invalid-argument', message, { argument: 'selector', value: selector });
   }
-  const pager = new Pager(router, asking(router, each), { range, gap, moment: present, flags: RangeFlag.keysOnly });
+  // The values name the index entries to delete, and a list gets them for less than the transactions would.
+  const flags = (space?.indexes.length ?? 0) > 0 ? 0 : RangeFlag.keysOnly;
+  const pager = new Pager(router, asking(router, each), { range, gap, moment: present, flags });
   let [deleted, uncertain] = [0, 0];
   const batchKeys = Math.ceil(stepKeysMax / (1 + (space?.indexes.length ?? 0)));
   const typed = (parts: KeyPart[]): Key => inSpace(space ?? tenant?.spaces.get(parts[1]), parts);
-  const deleteSome = async (keys: readonly EncodedKey[]): Promise<void> => {
-    await run((tx) => keys.forEach((key) => tx.delete(typed(decodeParts(key)))), each).catch((error: unknown) => {
-      if (error instanceof DtpError && !error.definite) uncertain += keys.length;
+  const deleteIn = (tx: Transaction, rows: readonly Listed[]): void => {
+    if (flags === 0 && tx.attempt().number === 1) tx.footprint.offer(flatRowsOf(rows));
+    for (const { key } of rows) tx.delete(typed(decodeParts(key)));
+  };
+  const deleteSome = async (rows: readonly Listed[]): Promise<void> => {
+    await run((tx) => deleteIn(tx, rows), each).catch((error: unknown) => {
+      if (error instanceof DtpError && !error.definite) uncertain += rows.length;
       throw error;
     });
-    deleted += keys.length;
+    deleted += rows.length;
     onProgress?.(deleted);
   };
   const deletePages = async (): Promise<number> => {
     for (let keysMax = stepKeysMax; !pager.isDone; keysMax *= windowGrowth) {
-      const keys = inTableOrder(await nextKeys(pager, keysMax), router.view.partitions, (key) => key);
-      refuseErasures(keys, everything && familyOf(range.from) === familyOf(range.to) ? familyOf(range.from) : null);
-      await inParallel(inSlices(keys, batchKeys), batchesAtOnce, (batch) => inHalves(batch, deleteSome));
+      const rows = inTableOrder(await nextRows(pager, keysMax), router.view.partitions, ({ key }) => key);
+      refuseErasures(rows, everything && familyOf(range.from) === familyOf(range.to) ? familyOf(range.from) : null);
+      await inParallel(inSlices(rows, batchKeys), batchesAtOnce, (batch) => inHalves(batch, deleteSome));
     }
     const check = { timeoutMs: each.timeoutMs, signal: each.signal, wasEmpty: deleted === 0 };
     await warnOfFamilies(router, selection, check);
@@ -118,8 +134,8 @@ export function deletionProgress(deleted: number, uncertain = 0): Progress {
 }
 
 /** Deleting its mark opens an erased tenant to late writers. `confirmed` is the one tenant for which the caller wants that. */
-function refuseErasures(keys: readonly EncodedKey[], confirmed: EncodedKey | null): void {
-  const mark = keys.find((key) => isErasureKey(key) && familyOf(key) !== confirmed);
+function refuseErasures(rows: readonly Listed[], confirmed: EncodedKey | null): void {
+  const mark = rows.find(({ key }) => isErasureKey(key) && familyOf(key) !== confirmed)?.key;
   if (mark === undefined) return;
   const [tenant] = decodeParts(mark);
   const message = `The tenant ${inspect(tenant)} is erased, and deleting this range would open it to writes again.`;
@@ -140,18 +156,22 @@ function refuseMissingValues(selector: Selector): void {
   }
 }
 
-async function nextKeys(pager: Pager, keysMax: number): Promise<EncodedKey[]> {
-  const keys: EncodedKey[] = [];
-  for (let bytes = 0; !pager.isDone && keys.length < keysMax && bytes < windowBytesMax;) {
+async function nextRows(pager: Pager, rowsMax: number): Promise<Listed[]> {
+  const rows: Listed[] = [];
+  for (let bytes = 0; !pager.isDone && rows.length < rowsMax && bytes < windowBytesMax;) {
     pager.moment = present;
-    const { rows } = await pager.next(Math.min(limits.pageRowsMax, keysMax - keys.length));
-    for (const row = new RowReader(rows); row.hasRow; row.advance()) {
-      keys.push(row.key as EncodedKey);
-      bytes += keyOverheadBytes + row.key.length;
+    const page = await pager.next(Math.min(limits.pageRowsMax, rowsMax - rows.length));
+    for (const [key, version, cell] of eachOf<[EncodedKey, Version, Cell]>(unpackRows(page.rows), 3)) {
+      const value = cell instanceof Uint8Array ? cell : null;
+      rows.push({ key, version, value });
+      bytes += rowOverheadBytes + key.length + (value?.length ?? 0);
     }
   }
-  return keys;
+  return rows;
 }
+
+const flatRowsOf = (rows: readonly Listed[]): FlatRows =>
+  rows.flatMap(({ key, version, value }) => [key, version, value]);
 
 interface CheckedOptions extends Pick<DeleteAllOptions, 'onProgress'> {
   readonly dryRun: boolean;
