@@ -46,9 +46,9 @@ const caughtCancellationText =
   "Set the option cancellation to 'lasting' to undo such runs, or to 'once' if they may continue.";
 
 /** A worker warns once of each topic. */
-export function warn({ definition, warnings }: Host, { router }: Consumer, text: string, topic = text): void {
-  if (warnings.has(topic)) return;
-  warnings.add(topic);
+export function warn({ definition, warnings }: Host, { router }: Consumer, text: string): void {
+  if (warnings.has(text)) return;
+  warnings.add(text);
   router.environment.warn?.(`Workflow ${definition.name}: ${text}`);
 }
 

@@ -83,11 +83,11 @@ function race(functions: readonly (() => unknown)[]): Promise<never> {
       return (await inBranch(branch, branch.fn)) as never;
     } finally {
       if (!branch.hasLost) for (const each of branches) each.hasLost = each !== branch;
-      // The function may await it later, or never. An earlier handler would end the trace of awaited.ts.
-      void Promise.resolve().then((): unknown => first.catch(() => {}));
     }
   });
   const first = Promise.race(results);
+  // The function may await it later, or never.
+  first.catch(() => {});
   return first;
 }
 
