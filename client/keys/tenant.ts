@@ -24,7 +24,7 @@ export interface TenantSpaceOptions<
   Name extends string = string,
   Global extends string = Name,
 > extends SpaceOptions<Value, Name> {
-  /** The schema version, from 1 to 65,535. Raise it when the indexes or the meaning of stored rows change. Default: 1. */
+  /** The schema version, from 1 to 65,535. Raise it when the indexes or the meaning of rows change. Default: 1. */
   version?: number | undefined;
   /** The indexes that also span all tenants. One that is in `unique` too is unique among all of them. By default there are none. */
   global?: readonly Global[] | undefined;
