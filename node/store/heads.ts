@@ -5,12 +5,12 @@
  *
  * The oldest entry goes first. That costs a busy key one read now and then, which is less than ordering the keys by use.
  */
-import type { Key, Value } from '../../client/wire/messages/transaction.ts';
+import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import type { Row } from './rows.ts';
 import type { Head } from './types.ts';
 
 /** Stands for a key that the table does not have. */
-export const absent: Head = headOf({ version: 0, tombstone: true, checksum: 0 });
+export const absent: CachedHead = headOf({ version: 0, tombstone: true, checksum: 0 });
 
 export function isTombstone({ version, tombstone }: Head): boolean {
   return tombstone && version > 0;
@@ -31,7 +31,11 @@ const keptValueBytesMax = 512;
 const valueTicks = 4;
 const headsPerValue = 16;
 
-interface CachedHead extends Head {
+/** It changes with the table, so a reader must not keep it beyond its turn. */
+export interface CachedHead {
+  version: Version;
+  tombstone: boolean;
+  checksum: number;
   value: Value | undefined;
 }
 
@@ -40,7 +44,7 @@ function headOf({ version, tombstone, checksum }: Head): CachedHead {
 }
 
 export class HeadCache {
-  readonly #heads = new Map<Key, Head>();
+  readonly #heads = new Map<Key, CachedHead>();
   readonly #entriesMax: number;
   #withValues: CachedHead[] = [];
   #withOlderValues: CachedHead[] = [];
@@ -51,7 +55,7 @@ export class HeadCache {
   }
 
   /** Undefined if nothing is known of the key; `absent` if the table is known not to have it. */
-  get(key: Key): Head | undefined {
+  get(key: Key): CachedHead | undefined {
     return this.#heads.get(key);
   }
 
@@ -65,8 +69,8 @@ export class HeadCache {
     this.#heads.set(key, head);
     if (this.#heads.size > this.#entriesMax) this.#evict();
     if (row?.value && row.value.length <= keptValueBytesMax && headsPerValue * this.#withValues.length < this.#entriesMax) {
-      (head as CachedHead).value = row.value;
-      this.#withValues.push(head as CachedHead);
+      head.value = row.value;
+      this.#withValues.push(head);
     }
     return head;
   }
@@ -81,14 +85,21 @@ export class HeadCache {
   }
 
   /** Makes a cached head the last to go. */
-  renew(key: Key, head: Head): void {
+  renew(key: Key, head: CachedHead): void {
     this.#heads.delete(key);
     this.#heads.set(key, head);
   }
 
   /** What is remembered of the key, if anything is, is this from now on. */
   update(key: Key, head: Head): void {
-    if (this.#heads.has(key)) this.#heads.set(key, head.version === 0 ? absent : headOf(head));
+    const cached = this.#heads.get(key);
+    if (cached === undefined) return;
+    if (cached === absent || head.version === 0) return void this.#heads.set(key, head.version === 0 ? absent : headOf(head));
+    // A new object would leave garbage in the old generation for each row that is written.
+    cached.version = head.version;
+    cached.tombstone = head.tombstone;
+    cached.checksum = head.checksum;
+    cached.value = undefined;
   }
 
   tick(): void {
