@@ -317,12 +317,12 @@ export class Database extends Administration {
     return new Follower(this, selector, options);
   }
 
-  /** Puts the version of a space into force, rewrites its rows and changes its indexes, while the application writes. */
-  migrate(space: AnySpace, options: MigrateOptions & { dryRun: true }): Promise<MigrationCheck>;
-  migrate(space: AnySpace, options?: MigrateOptions): Promise<Migrated>;
   /** Checks the rows of all these spaces, and then migrates them in order. */
   migrate(spaces: readonly AnySpace[], options: MigrateOptions & { dryRun: true }): Promise<MigrationCheck[]>;
   migrate(spaces: readonly AnySpace[], options?: MigrateOptions): Promise<Migrated[]>;
+  /** Puts the version of a space into force, rewrites its rows and changes its indexes, while the application writes. */
+  migrate(space: AnySpace, options: MigrateOptions & { dryRun: true }): Promise<MigrationCheck>;
+  migrate(space: AnySpace, options?: MigrateOptions): Promise<Migrated>;
   migrate(space: AnySpace | readonly AnySpace[], options?: MigrateOptions): Promise<Migrated | Migrated[]> {
     return migrate(this, space, options);
   }

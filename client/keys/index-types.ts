@@ -1,5 +1,5 @@
 /** The types with which the compiler checks the paths of declared indexes, and the values of their lookups. */
-import type { IndexBounds, IndexPart } from './indexes.ts';
+import type { IndexBounds, IndexFunction, IndexPart } from './indexes.ts';
 
 type Collection = readonly unknown[] | ReadonlySet<unknown>;
 
@@ -45,6 +45,8 @@ export type IndexFields<Value> =
         readonly (IndexPart | null | undefined)[] | ReadonlySet<IndexPart | null | undefined>
       >;
     };
+
+export type IndexDefinition<Value> = IndexFunction<Value> | IndexFields<Value>;
 
 type TypeAt<T, Path> = unknown extends T
   ? unknown

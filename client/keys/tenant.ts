@@ -1,7 +1,8 @@
 /** Tenants: families that hold the rows and index entries of several spaces. formats/tenant-keys.ts has their layout. */
 import { spaceIdOf } from '../formats/space-record.ts';
 import { invalid } from '../options.ts';
-import type { IndexesOnOwnFields, IndexTypes, TypesOfOwnFields } from './index-types.ts';
+import type { IndexDefinition, IndexesOnOwnFields, IndexTypes, TypesOfOwnFields } from './index-types.ts';
+import type { IndexFunction } from './indexes.ts';
 import type { PlainPart } from './key-parts.ts';
 import { encodeKey, type Key } from './keys.ts';
 import type { Schema } from './schema.ts';
@@ -23,7 +24,8 @@ export interface TenantSpaceOptions<
   Value,
   Name extends string = string,
   Global extends string = Name,
-> extends SpaceOptions<Value, Name> {
+  Definition = IndexFunction<Value>,
+> extends SpaceOptions<Value, Name, Definition> {
   /** The schema version, from 1 to 65,535. Raise it when the indexes or the meaning of rows change. Default: 1. */
   version?: number | undefined;
   /** The indexes that also span all tenants. One that is in `unique` too is unique among all of them. By default there are none. */
@@ -73,15 +75,17 @@ export interface Tenant<Id extends PlainPart[] = PlainPart[]> {
   space<Input, Output, Name extends string = never, Global extends Name = never, const By = unknown>(
     name: string,
     schema: Schema<Input, Output>,
-    options?: TenantSpaceOptions<Output, Name, Global> & { by?: By | undefined },
+    options?: TenantSpaceOptions<Output, Name, Global, IndexDefinition<Output>> & { by?: By | undefined },
   ): TenantSpace<Output, Input, Name, Global, Id, PlainPart[], IndexTypes<Output, By>>;
   space<Value, Name extends string = string, Global extends Name = Name>(
     name: string,
-    options: TenantSpaceOptions<Value, Name, Global> & { by: IndexesOnOwnFields<NoInfer<Value>> },
+    options: TenantSpaceOptions<Value, Name, Global, IndexDefinition<Value>> & {
+      by: IndexesOnOwnFields<NoInfer<Value>>;
+    },
   ): TenantSpace<Value, Value, Name, Global, Id, PlainPart[], TypesOfOwnFields<Value>>;
   space<Value, Name extends string = string, Global extends Name = Name>(
     name: string,
-    options: TenantSpaceOptions<Value, Name, Global>,
+    options: TenantSpaceOptions<Value, Name, Global, IndexDefinition<Value>>,
   ): TenantSpace<Value, Value, Name, Global, Id>;
 }
 

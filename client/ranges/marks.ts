@@ -2,6 +2,7 @@
 import type { Router } from '../connection/routing.ts';
 import type { OperationOptions } from '../options.ts';
 import type { Transaction } from '../transaction/transaction.ts';
+import { DtpError } from '../wire/errors.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import { present } from './instant.ts';
@@ -25,7 +26,17 @@ export function marksOf(router: Router, selectors: readonly Scanned[], calls: Op
   return Promise.all(selectors.map(mark));
 }
 
-/** The transaction then conflicts if a key of these ranges was written or deleted since, or if the history does not reach back. */
-export function requireUnchanged(tx: Transaction, marks: readonly Mark[]): void {
-  for (const { range, gap, at } of marks) Object.assign(tx.footprint.list(range, gap), { to: range.to, at });
+type Run = (fn: (tx: Transaction) => void) => Promise<void>;
+
+/** False if a key of these ranges was written or deleted since, and also if the nodes cannot tell. `once` runs one attempt. */
+export async function isUnchanged(once: Run, marks: readonly Mark[]): Promise<boolean> {
+  try {
+    await once((tx) => {
+      for (const { range, gap, at } of marks) Object.assign(tx.footprint.list(range, gap), { to: range.to, at });
+    });
+    return true;
+  } catch (error) {
+    if (error instanceof DtpError) return false;
+    throw error;
+  }
 }

@@ -59,7 +59,6 @@ export class Attempt<Tx> {
   readonly #before: Record<Stage, BeforeCommit<never>[]> = { write: [], rows: [], prepare: [] };
   readonly #after: AfterOutcome[] = [];
   #beforeFailure: (() => Promise<void>)[] | undefined;
-  #validations = 0;
   #state: 'open' | 'preparing' | 'sealed' | 'over' = 'open';
   #ending: AbortController | undefined;
 
@@ -112,12 +111,6 @@ export class Attempt<Tx> {
     if (this.#state === 'open' || this.#state === 'preparing') this.#owner.retryAttempt(cause);
   }
 
-  /** A `rows` hook that writes nothing, so a function that only reads a snapshot ends without it. @internal */
-  beforeValidation(hook: BeforeCommit<Tx>): void {
-    this.beforeCommit('rows', hook);
-    this.#validations++;
-  }
-
   /** Runs the hook if the function has thrown. It calls `retry` if a read that the nodes cannot validate is stale. @internal */
   beforeFailure(hook: () => Promise<void>): void {
     (this.#beforeFailure ??= []).push(hook);
@@ -130,12 +123,7 @@ export class Attempt<Tx> {
 
   /** Whether a hook may write. @internal */
   get hasBeforeHooks(): boolean {
-    return this.#before.write.length + this.#before.rows.length + this.#before.prepare.length > this.#validations;
-  }
-
-  /** @internal */
-  get needsCompletion(): boolean {
-    return this.#validations > 0 || this.hasBeforeHooks;
+    return this.#before.write.length + this.#before.rows.length + this.#before.prepare.length > 0;
   }
 
   /** @internal */

@@ -272,7 +272,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
       if (this.#onlyReadsSnapshot) return this.#resolve(undefined);
       if (this.#footprint.excess !== null) return this.#reject(this.#footprint.excess);
       this.#footprint.defersLimits = false;
-      this.#afterExpiry(() => (this.#hooks?.needsCompletion === true ? this.#complete(this.#hooks) : this.#send()));
+      this.#afterExpiry(() => (this.#hooks?.hasBeforeHooks === true ? this.#complete(this.#hooks) : this.#send()));
     });
   }
 

@@ -41,7 +41,7 @@ describe.each([
     onTestFinished(() => stage[Symbol.asyncDispose]());
     const { url, pool } = await startPostgres(stage, 0);
     await pool.query('create table customers as select 42 as id, 0 as orders');
-    const program = `${withDatabase('tx.join', `console.log(await db.get(['order', 17]));`)} await pool.end();`;
+    const program = `${withDatabase('tx.join', `console.log(await db.get(['invoice', 17]));`)} await pool.end();`;
     const variables = { DATABASE, PGHOST: '127.0.0.1', PGPORT: new URL(url).port, PGUSER: 'postgres' };
     expect(await project.runTypeScript(program, variables)).toBe('{ paid: true }\n');
     expect((await pool.query('select orders from customers')).rows).toEqual([{ orders: 1 }]);

@@ -58,7 +58,7 @@ it('key parts, lookups and results have their types', () => {
 });
 
 const declared = `
-import { space, tenant, type Space, type SpaceOptions } from 'dtp-cluster';
+import { space, tenant, type IndexDefinition, type Space, type SpaceOptions } from 'dtp-cluster';
 import { z } from 'zod';
 
 const Invoice = z.object({
@@ -122,7 +122,11 @@ space('a', Invoice, { by: { a: 'number' }, versoin: 1 });
 
 type Row = z.infer<typeof Invoice>;
 const [some, all]: [Space<Row, Row, 'number'>, Space<Row>] = [invoice, invoice];
-const options: SpaceOptions<Row> = { by: { a: 'address.city' } };
+const options: SpaceOptions<Row, string, IndexDefinition<Row>> = { by: { a: 'address.city' } };
+export const valuesOf = <V,>({ by = {} }: SpaceOptions<V>, row: V) => Object.values(by).map((fn) => fn(row, []));
+export const wrapped = <V,>(given: SpaceOptions<V>) => [space<V>('c', given), space('c', given), tenant('d').space('c', given)];
+export const versionOf = (result: Awaited<ReturnType<typeof db.migrate>>) => result.version;
+space('inferred', { by: { number: (row: Row) => row.number } }).by.number.equals('any');
 await db.migrate([invoice, space('b', options)]).then((results) => results.map(({ built }) => built));
 
 const inTenant = tenant('org').space('invoice', Invoice, { by: { number: 'number' }, global: ['number'] });

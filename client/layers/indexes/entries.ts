@@ -4,7 +4,7 @@ import type { Index, IndexEntry } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { decodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
 import { inSpace, type SpaceDefinition } from '../../keys/space.ts';
-import { decodeOf } from '../../keys/stored.ts';
+import { convertedOf, decodeOf } from '../../keys/stored.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import { withExpiryOf } from '../../wire/values/expiry.ts';
@@ -66,8 +66,8 @@ export const entriesOf: typeof storedEntriesOf = (space, ...rest) => {
 };
 
 /**
- * For a stored value that is being replaced or deleted, which must be possible even if it is invalid. A row that does not fit the schema
- * may have fitted that of its writer, so the index functions get it as it is. An index that cannot handle it yields no entries.
+ * For a stored value that is being replaced or deleted, which must be possible even if it is invalid. A row that the schema or a migration
+ * function rejects got its entries from an earlier program, so the indexes get it as it is. One that cannot handle it yields no entries.
  *
  * @throws DtpError `space-outdated` for a row that a later version has converted, whose entries cannot be known.
  */
@@ -78,17 +78,21 @@ export function knownEntriesOf(
   indexes: readonly Index[] = space.indexes,
   oversized: DtpError[] = [],
 ): Entries {
-  const attempt = (definition: SpaceDefinition, some: readonly Index[]): Entries | null => {
+  const attempt = (read: () => unknown, some: readonly Index[]): Entries | null => {
     try {
-      return storedEntriesOf(definition, row, value, some, oversized);
+      return entriesOfValue(row, read(), some, oversized);
     } catch (error) {
       if (error instanceof DtpError && error.details['reason'] === 'newer-row') throw error;
       return null;
     }
   };
+  if (value === null) return new Map();
+  const validated = (): unknown => decodeOf(inSpace(space, decodeParts(row)), value);
+  const converted = (): unknown => convertedOf(inSpace(space, decodeParts(row)), value);
+  const stored = (): unknown => decodeOf(decodeParts(row), value);
   const ofIndex = (index: Index): Iterable<[EncodedKey, IndexEntry]> =>
-    attempt(space, [index]) ?? attempt({ ...space, validator: undefined }, [index]) ?? [];
-  return attempt(space, indexes) ?? new Map(indexes.flatMap((index) => [...ofIndex(index)]));
+    attempt(validated, [index]) ?? attempt(converted, [index]) ?? attempt(stored, [index]) ?? [];
+  return attempt(validated, indexes) ?? new Map(indexes.flatMap((index) => [...ofIndex(index)]));
 }
 
 /** The encoded value of an entry: the key of its row, with the row's expiry. */

@@ -125,3 +125,13 @@ it('lets rows swap the values of a unique index', () =>
     expect((await db.first(next.by.code.equals('c0')))?.key).toEqual(['item', 29]);
     expect(await db.reindex(next, { dryRun: true })).toEqual({ rows: 30, ...exact });
   }));
+
+it('removes the entries of a row that the function of a higher version rejects', () =>
+  run(async ({ db }) => {
+    await fill(db);
+    const convert = (item) => (item.price < 2 ? item.missing.field : item);
+    const next = define({ version: 2, migrations: { 2: { convert, keepsIndexes: ['code', 'price'] } } });
+    await db.delete(next(0));
+    await db.set(next(1), { code: 'other', shelf: 0, price: 50 });
+    expect(await db.count(first.by.price.range({ end: 2 }))).toBe(0);
+  }));
