@@ -47,11 +47,16 @@ export function xxh32OfBytes(input: DataView, from: number, to: number, seed: nu
     let b = (seed + p2) | 0;
     let c = seed | 0;
     let d = (seed - p1) | 0;
+    // V8 would not inline a function here if it has compiled this one while it saw mostly short keys.
     for (; at + 16 <= to; at += 16) {
-      a = round(a, input.getInt32(at, true));
-      b = round(b, input.getInt32(at + 4, true));
-      c = round(c, input.getInt32(at + 8, true));
-      d = round(d, input.getInt32(at + 12, true));
+      a = (a + Math.imul(input.getInt32(at, true), p2)) | 0;
+      b = (b + Math.imul(input.getInt32(at + 4, true), p2)) | 0;
+      c = (c + Math.imul(input.getInt32(at + 8, true), p2)) | 0;
+      d = (d + Math.imul(input.getInt32(at + 12, true), p2)) | 0;
+      a = Math.imul((a << 13) | (a >>> 19), p1);
+      b = Math.imul((b << 13) | (b >>> 19), p1);
+      c = Math.imul((c << 13) | (c >>> 19), p1);
+      d = Math.imul((d << 13) | (d >>> 19), p1);
     }
     hash = (rotate(a, 1) + rotate(b, 7) + rotate(c, 12) + rotate(d, 18)) | 0;
   }
@@ -79,8 +84,4 @@ function stage(text: string): number {
 
 function rotate(word: number, by: number): number {
   return (word << by) | (word >>> (32 - by));
-}
-
-function round(lane: number, word: number): number {
-  return Math.imul(rotate((lane + Math.imul(word, p2)) | 0, 13), p1);
 }

@@ -39,8 +39,8 @@ export function* guardedRange(
   { from, to, isReverse = false, isLent = false, onSuspect, onNear }: GuardedRange,
 ): Generator<TableRow> {
   const isSound = ({ key, value }: TableRow): boolean => isIntact(key, value, partitionOf);
-  const isAhead = ({ key }: TableRow): boolean => (isReverse ? key.compare(to) < 0 : key.compare(from) >= 0);
-  const isPast = ({ key }: TableRow): boolean => (isReverse ? key.compare(from) < 0 : key.compare(to) >= 0);
+  const isAhead = ({ key }: TableRow): boolean => (isReverse ? isBelow(key, to) : !isBelow(key, from));
+  const isPast = ({ key }: TableRow): boolean => (isReverse ? isBelow(key, from) : !isBelow(key, to));
 
   const near = onSuspect && rowBefore(table, from, to, isReverse);
   if (near !== undefined && !isSound(near)) onSuspect?.(near.key);
@@ -58,6 +58,13 @@ export function* guardedRange(
     else onSuspect?.(row.key);
   }
   if (expected !== null) onSuspect?.(expected);
+}
+
+/** For keys, the native call of `Buffer.compare` costs more than this loop. */
+function isBelow(key: Buffer, bound: Buffer): boolean {
+  const length = Math.min(key.length, bound.length);
+  for (let at = 0; at < length; at++) if (key[at] !== bound[at]) return (key[at] as number) < (bound[at] as number);
+  return key.length < bound.length;
 }
 
 /** Forwards it may be the row at `from`: a reverse cursor skips a row equal to its bound, even if the search missed it. */
