@@ -3,6 +3,8 @@ import { expect, it } from 'vitest';
 import { CompleteTimestamps, type CompleteTimestampsOptions } from '../../../node/ranges/complete-timestamps.ts';
 import type { ScanWanted } from '../../../node/ranges/scans.ts';
 import { noPackedRows } from '../../../client/wire/messages/packed-rows.ts';
+import { openStore, partitionOf, toValue } from '../store/helpers.ts';
+import { MemoryDisk } from '../store/memory-runtime.ts';
 
 const at = 100;
 
@@ -22,6 +24,7 @@ function nodeState(newestAtStart = 0) {
       versions: { newestCopied: 0, cold: { read: (read: () => unknown) => read() } },
       syncState: { losses: 0 },
     },
+    pageRowsMax: 1_000,
     nowMs: () => 0,
   };
   return state;
@@ -72,4 +75,11 @@ it.each(Object.entries(losses))('a timestamp is not complete once %s', (_what, c
   const complete = compared(state);
   change(state);
   expect(complete.has(at)).toBe(false);
+});
+
+it('the store knows the highest version that has come without its commit', () => {
+  const { store } = openStore(new MemoryDisk());
+  store.install(partitionOf('a'), 'a', 5, toValue('copied'));
+  store.install(partitionOf('b'), 'b', 7, toValue('committed'), 'commit');
+  expect(store.versions.newestCopied).toBe(5);
 });
