@@ -96,11 +96,10 @@ const timestampOf =
   };
 
 /** `read` returns rows 0 to 3, of which a different one has just been updated each time. */
-const seesUpdates = (read: (db: Database) => Promise<Row<User>[]>, prepare = async (_db: Database) => {}): Script => ({
+const seesUpdates = (read: (db: Database) => Promise<Row<User>[]>, rows = 4): Script => ({
   shape: threeGroups,
   async run({ db, sleep }) {
-    await fill(db, 4);
-    await prepare(db);
+    await fill(db, rows);
     for (let id = 0; id < 4; id++) {
       await sleep(1_000);
       const version = await updateAhead(db, id);
@@ -343,10 +342,7 @@ export const lookupScripts = {
     const { rows, next } = await db.page(team, { limit: 1 });
     return [...rows, ...(await db.list(team, { cursor: next }).toArray())];
   }),
-  'a limited list covers the updates of its rows': seesUpdates(
-    (db) => db.list(team, { limit: 4 }).toArray(),
-    (db) => fill(db, 8).then(() => {}),
-  ),
+  'a limited list covers the updates of its rows': seesUpdates((db) => db.list(team, { limit: 4 }).toArray(), 8),
   'a limited list covers the rows that replace stale entries': {
     shape: threeGroups,
     async run(scene) {

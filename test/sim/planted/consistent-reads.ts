@@ -84,10 +84,10 @@ export const consistentReadScripts = {
       await setAll(db, keysUpTo(60), 'old');
       cluster.world.network.partition(['n1'], ['n2']);
       await useOnly('n2');
-      await db.set(['k', 59], 'new');
+      await db.set(['k', 40], 'new');
       await useOnly('n1');
       // The monitor checks the pages too.
-      assert.equal((await db.list(['k']).toArray()).at(-1)?.value, 'new');
+      assert.equal((await db.list(['k']).toArray())[40]?.value, 'new');
     },
   },
 

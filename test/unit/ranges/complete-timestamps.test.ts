@@ -33,10 +33,10 @@ function nodeState(newestAtStart = 0) {
 type State = ReturnType<typeof nodeState>;
 
 /** `meanwhile` runs while the replicas answer. */
-function compared(state: State, meanwhile = (_state: State): unknown => null): CompleteTimestamps {
+function compared(state: State, meanwhile?: (state: State) => unknown): CompleteTimestamps {
   const complete = new CompleteTimestamps(state as unknown as CompleteTimestampsOptions);
   const read = ({ done }: ScanWanted): void => {
-    meanwhile(state);
+    meanwhile?.(state);
     done({ rows: noPackedRows, upTo: at, next: null }, at, new Map(Object.entries(state.digests)));
   };
   complete.compare(at, { read });
