@@ -10,15 +10,23 @@
 import type { Key } from '../../../client/wire/messages/transaction.ts';
 import { familyOf } from '../../../client/wire/placement/families.ts';
 import { xxh32 } from '../../../client/wire/placement/xxh32.ts';
-import { fanout } from '../digests.ts';
+import type { Table } from '../../runtime/runtime.ts';
+import { fanout, type Digests } from '../digests.ts';
 import { slotOf } from '../hash.ts';
-import { inOrder, type PeriodicRead } from '../reading/cold-reads.ts';
+import type { AbsenceCheck } from '../reading/absence.ts';
+import { inOrder, type ColdReads, type PeriodicRead } from '../reading/cold-reads.ts';
 import { dataBounds } from '../rows.ts';
-import { workOf } from '../segments/division.ts';
-import type { Versions } from '../versions.ts';
+import { workOf, type DivisionSource } from '../segments/division.ts';
+import type { Segments } from '../segments/segments.ts';
 import { GrowingBloom } from './growing-bloom.ts';
 
-type Source = Pick<Versions, 'table' | 'cold' | 'digests' | 'segments' | 'absence' | 'rows'>;
+interface Source extends Pick<DivisionSource, 'rows'> {
+  readonly table: Table;
+  readonly cold: ColdReads;
+  readonly digests: Digests;
+  readonly segments: Segments;
+  readonly absence: AbsenceCheck;
+}
 
 const state = { unknown: 0, loading: 1, known: 2 } as const;
 /** Each lookup that a known leaf would have saved pays for so many rows, so a node that adds few keys loads little. */
