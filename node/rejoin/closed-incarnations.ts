@@ -22,7 +22,7 @@ import type { Store } from '../store/store.ts';
 export interface ClosedIncarnationsOptions {
   readonly topology: Topology;
   readonly ledger: Ledger;
-  readonly store: Pick<Store, 'whenDurable' | 'reachedAt'>;
+  readonly store: Pick<Store, 'whenDurable' | 'reachedAt' | 'incarnation'>;
   readonly outbox: Outbox;
   /** Runs a piece of work as an entrance from outside (see Loopback). */
   readonly during: (work: () => void) => void;
@@ -77,9 +77,12 @@ export class ClosedIncarnations {
       const claim: ClaimFields = [id, latest.storeId, latest.incarnation, latest.rebornAt, latest.nonce, isClear];
       claims.push(...claim);
     }
+    // Until this incarnation is durable, the claims name the previous one. A peer would take the position for that one's, and
+    // then refuse this node as one that has lost data.
+    const namesPrevious = (ledger.histories.latestOf(topology.self)?.incarnation ?? Infinity) < store.incarnation;
     // What is decided here in memory only would be undecided again after a crash, and the others might have closed it by then.
     store.whenDurable(() => during(() => {
-      for (const node of nodes) outbox.send(node, [Tag.claims, store.reachedAt, claims]);
+      for (const node of nodes) outbox.send(node, [Tag.claims, namesPrevious ? 0 : store.reachedAt, claims]);
     }));
   }
 

@@ -46,6 +46,18 @@ describe('the claims of a node', () => {
     expect(claims()).toEqual(['n1', 5, 1, 'n2', 2, 1]);
   });
 
+  it('have no position in the journal while they name the previous incarnation of the node', () => {
+    const { replica, closedIncarnations, meet } = open();
+    const positions = () => replica.settle().map(([, [, position]]) => position);
+    meet('n1', 4);
+    Object.defineProperties(replica.store, { incarnation: { value: 5 }, reachedAt: { value: 4_096 } });
+    replica.ledger.enterDurably([Kind.floor, 'n1', 'disk', 5]);
+    closedIncarnations.tell(['n2']);
+    expect(positions()).toEqual([0]);
+    closedIncarnations.tell(['n2']);
+    expect(positions()).toEqual([4_096]);
+  });
+
   it('say whether something from an earlier incarnation is undecided here', () => {
     const { replica, meet, claims } = open();
     meet('n2', 3);
