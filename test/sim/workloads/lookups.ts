@@ -20,6 +20,7 @@ import type { Chronicle } from '../chronicle.ts';
 import { Members, type Member, type Sighting } from '../lookups/sightings.ts';
 import { ended } from './attempt.ts';
 import type { Access } from './observed-attempt.ts';
+import { demandCause } from './ranges.ts';
 import { findingsOf, type Findings, type MakeWorkload, type Workload } from './workload.ts';
 
 const [residents, guests, emails, teams] = [3, 1, 5, 2];
@@ -111,8 +112,10 @@ class Lookups implements Workload {
     };
     client.tell('begins', `T${id} ${kind}`);
     const call = { client, saw, options: { timeoutMs: options.timeoutMs, signal: options.signal } };
-    const { outcome, error } = await ended(this[kind](call), ['unique-violation']);
+    const clockMs = this.#chronicle.clocksMs.least;
+    const { outcome, error } = await ended(this[kind](call), ['unique-violation', 'history-gone']);
     done();
+    if (error?.code === 'history-gone') demandCause(this.#chronicle, error, clockMs);
     if (!client.hasty && error !== undefined && error.code !== 'unique-violation') throw error;
     this.#recorder[outcome === 'failed' ? 'fail' : outcome](id);
     if (outcome === 'ok' && read !== undefined)
