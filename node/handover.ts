@@ -17,7 +17,10 @@ import type { Clients } from './clients/clients.ts';
 import type { Parts } from './parts.ts';
 
 export interface HandoverOptions {
-  readonly parts: Pick<Parts, 'sweeper' | 'peers' | 'commits' | 'core' | 'reads' | 'resolver' | 'auditLog'>;
+  readonly parts: Pick<
+    Parts,
+    'sweeper' | 'peers' | 'commits' | 'core' | 'reads' | 'resolver' | 'auditLog' | 'admission'
+  >;
   readonly clients: Pick<Clients, 'sessions' | 'hasUnsent'>;
   readonly nowMs: () => number;
   /** Runs an action later, as an external event (see Loopback). */
@@ -26,16 +29,16 @@ export interface HandoverOptions {
 }
 
 /**
- * The limit for the whole handover. A client that has not answered by then is hung or cut off, and unfinished work is
- * waiting for a peer that is.
+ * The bounds of the limit for the whole handover, which is longer if commits are slow. A client that has not answered by
+ * then is hung or cut off, and unfinished work is waiting for a peer that is.
  */
-const msMax = 1_500;
+const limitMs = { min: 1_500, max: 4_000 } as const;
 /** The polling interval. */
 const pollMs = 5;
 
 export class Handover {
   readonly #options: HandoverOptions;
-  readonly #startedAtMs: number;
+  readonly #endsAtMs: number;
   /** Clients that may still have requests in transit to this node. */
   readonly #unconfirmed = new Set<Session>();
   #takesWork = true;
@@ -43,7 +46,8 @@ export class Handover {
 
   constructor(options: HandoverOptions) {
     this.#options = options;
-    this.#startedAtMs = options.nowMs();
+    const commitMs = options.parts.admission.writes.window.steadyTargetMs;
+    this.#endsAtMs = options.nowMs() + Math.min(limitMs.max, Math.max(limitMs.min, 2 * commitMs));
     for (const session of options.clients.sessions) this.tell(session);
     options.parts.peers.takeLeave();
     options.parts.commits.endReservations();
@@ -80,10 +84,9 @@ export class Handover {
       nowMs,
       parts: { commits, auditLog },
     } = this.#options;
-    const tookMs = nowMs() - this.#startedAtMs;
     const allConfirmed = ![...this.#unconfirmed].some(({ open }) => open);
     if (allConfirmed) this.#takesWork = false;
-    if (tookMs < msMax && (this.#takesWork || !allConfirmed || this.#isBusy))
+    if (nowMs() < this.#endsAtMs && (this.#takesWork || !allConfirmed || this.#isBusy))
       return void after(pollMs, () => this.#poll());
     auditLog.turnAway('the node is stopping');
     commits.turnAway('the node is stopping');

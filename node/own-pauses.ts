@@ -8,6 +8,8 @@ import { lagOf } from '../client/wire/transport/delay-estimate.ts';
 export class OwnPauses {
   /** How late the latest tick was. */
   lateMs = 0;
+  /** The mean over about the last eight ticks. */
+  meanLateMs = 0;
   /** The sum over all ticks. */
   totalMs = 0;
   /** The time of the latest tick, on a clock that advances by at most two intervals per tick. */
@@ -27,6 +29,7 @@ export class OwnPauses {
     const gapMs = Math.max(0, nowMs - this.#tickedAtMs);
     this.#tickedAtMs = nowMs;
     this.lateMs = lagOf(gapMs - this.#intervalMs);
+    this.meanLateMs += (this.lateMs - this.meanLateMs) / 8;
     this.totalMs += this.lateMs;
     this.runningMs += Math.min(gapMs, 2 * this.#intervalMs);
     this.standstillMs = gapMs < knobs.pauses.standstillMs ? 0 : gapMs;

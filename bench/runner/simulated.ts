@@ -32,8 +32,8 @@ export class SimulatedCluster {
     const machines = { network: { latency: latency(0.1) }, disk: { flush: latency(0.5) } };
     this.world = new World({ stepsMax: 1e9, traceLength: 50, turnsPerMacrotask: 100, ...machines, ...setup });
     this.driver = new Driver(this.world.scheduler);
-    this.world.onExit = ({ name }, { reason }) => {
-      throw new Error(`${name} has ended: ${reason}`);
+    this.world.onExit = ({ name }, { kind, reason }) => {
+      if (kind !== 'stopped') throw new Error(`${name} has ended: ${reason}`);
     };
   }
 
@@ -52,8 +52,23 @@ export class SimulatedCluster {
     this.world.host(id).start((runtime) => {
       const node = new code.Node(runtime, config, id);
       node.onLost = () => runtime.process.crash();
+      node.onRestart = () => this.restartNode(id, 0, code);
       node.start((error) => (error ? runtime.fatal(error.message) : this.nodes.set(id, node)));
     });
+  }
+
+  /** Stops a node cleanly, and starts it `downMs` after it has ended. Until it is ready, `nodes` lacks it. */
+  restartNode(id: string, downMs: number, code = presentCode): void {
+    const { world } = this;
+    const node = this.nodes.get(id);
+    const { process } = world.host(id);
+    if (node === undefined || process === null) throw new Error(`${id} does not run`);
+    this.nodes.delete(id);
+    const stopped = (): void => {
+      world.after(downMs, () => this.startNode(id, code));
+      process.end({ kind: 'stopped', reason: 'it restarts' });
+    };
+    world.scheduler.after(0, process, () => node.stop(stopped));
   }
 
   /** Starts a client on a host of its own. Pass the result to `world.settle`. */

@@ -11,7 +11,7 @@
 import type { Environment } from '../wire/environment.ts';
 import { knobs } from '../wire/knobs.ts';
 import { DeadlineQueue, type Queued } from '../wire/transport/deadline-queue.ts';
-import { isMuchSlower } from '../wire/transport/delay-estimate.ts';
+import { isMuchSlower, linkMsOf } from '../wire/transport/delay-estimate.ts';
 import { DelayWindow, type Slot } from '../wire/transport/delay-window.ts';
 import type { Session } from '../wire/transport/session.ts';
 import type { CallTimers } from './call-timers.ts';
@@ -87,7 +87,15 @@ export class Lane {
 export interface SendWindowOptions {
   readonly session: Pick<
     Session,
-    'open' | 'whenHeard' | 'queuedAtPeer' | 'pausedMs' | 'distance' | 'lastRoundTripMs' | 'unansweredMs'
+    | 'open'
+    | 'whenHeard'
+    | 'queuedAtPeer'
+    | 'pausedMs'
+    | 'distance'
+    | 'lastRoundTripMs'
+    | 'unansweredMs'
+    | 'roundTripMs'
+    | 'meanLag'
   >;
   /** The unanswered requests, the oldest first. */
   readonly sent: () => Iterable<Paced>;
@@ -155,7 +163,7 @@ export class SendWindow {
   /** The window shrinks only with answers. Until then, many clients could send more than a node reads within a failure timeout. */
   get #isNodeSilent(): boolean {
     if (this.#coveredCount < sending.lightRequestsMax || this.#window.isLoadUsual) return false;
-    const limitMs = sending.silenceMs + this.#window.distanceMs;
+    const limitMs = sending.silenceMs + Math.max(this.#window.distanceMs, 2 * this.#window.idleRoundTripMs);
     return this.#nowMs - this.#answeredAtMs > limitMs && this.#options.session.unansweredMs > limitMs;
   }
 
@@ -170,6 +178,7 @@ export class SendWindow {
     this.#usualRoundTripMs = hasMoved ? lowMs : Math.min(this.#usualRoundTripMs, highMs);
     if (Number.isFinite(this.#usualRoundTripMs)) this.#window.distanceMs = this.#usualRoundTripMs;
     this.#window.steadyMs = lowMs;
+    this.#window.meanRoundTripMs = linkMsOf(session);
     // Heartbeats pass the node's queue, so a longer delay than theirs is no latency of the link.
     this.#window.latencyMsMax = Math.max(session.unansweredMs, session.lastRoundTripMs);
     this.#window.advance(this.#runningMs, this.#isFull);

@@ -20,6 +20,12 @@ export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly roundTripMs: () => number;
   /** The steady part of a flush, here or on half of the other nodes. A commit needs them even if this node's disk is quick. */
   readonly flushMs: () => number;
+  /** The mean round trip to a majority. */
+  readonly meanRoundTripMs: () => number;
+  /** The part of the mean flush that its size does not explain, here or on half of the other nodes. */
+  readonly flushLatencyMs: () => number;
+  /** The same on the slowest node. */
+  readonly longestFlushLatencyMs: () => number;
   readonly isAnotherOverloaded: () => boolean;
   readonly isWritingInBackground: () => boolean;
   /** The longest flush that another node reports. */
@@ -118,14 +124,18 @@ export class Admission {
     // Background writes lengthen flushes even at the smallest window. But the load has caused them, so they are no latency.
     this.#steadyFlushMs = Math.min(flushMs(), isWritingInBackground() ? this.#steadyFlushMs : Infinity);
     this.reads.window.isShared = this.#options.isAnotherOverloaded();
-    // The same holds for the load of another coordinator.
-    if (this.reads.window.isShared && !this.writes.isInUse) this.#steadyFlushMs = 0;
     this.writes.window.isShared = this.reads.window.isShared || isWritingInBackground();
     this.reads.window.steadyMs = roundTripMs();
     this.writes.window.steadyMs = this.reads.window.steadyMs + this.#steadyFlushMs;
-    if (this.slowWrites.isInUse)
+    const { flushesPerVote } = knobs.routes;
+    this.writes.window.flushMs = flushesPerVote * this.#options.flushLatencyMs();
+    if (this.slowWrites.isInUse) {
       this.slowWrites.window.steadyMs = this.writes.window.steadyMs + this.#options.peerFlushMs();
+      this.slowWrites.window.flushMs = flushesPerVote * this.#options.longestFlushLatencyMs();
+    }
+    const meanRoundTripMs = this.#options.meanRoundTripMs();
     for (const gate of this.gates) {
+      gate.window.meanRoundTripMs = meanRoundTripMs;
       gate.window.isDisturbed = gate.window.isShared;
       gate.window.distanceMs = distanceMs();
       gate.tick(gate.isInUse ? this.#options.linkQueueMs() : 0);

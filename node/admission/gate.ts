@@ -108,9 +108,10 @@ export class Gate {
     return this.#waiting.size;
   }
 
-  /** Under load, a request is started only with this much time left. */
+  /** Under load, a request is started only with this much time left. Queues may double, but the latency of flushes does not. */
   get neededMs(): number {
-    return Math.min(2 * this.window.delayMs, 3 * this.window.steadyTargetMs);
+    const { delayMs, flushMs, steadyTargetMs } = this.window;
+    return Math.min(delayMs + Math.max(0, delayMs - 2 * flushMs), 3 * steadyTargetMs);
   }
 
   get longestWaitMs(): number {

@@ -1,5 +1,6 @@
 /** Finds what limits an overloaded node, and who causes its load. What is admitted does not depend on it. */
 import type { Bottleneck, LoadSource, NodeLoad } from '../../client/wire/messages/load.ts';
+import { lagFactor } from '../../client/wire/transport/delay-estimate.ts';
 import type { Session } from '../../client/wire/transport/session.ts';
 import type { Admission } from './admission.ts';
 import { TableWaits, type Pages } from './table-waits.ts';
@@ -24,8 +25,6 @@ const saturated = { busyShare: 0.8, ms: 20 } as const;
 const sourcesMax = 5;
 /** Each period halves the weight of earlier requests. */
 const periodMs = 1_000;
-/** A busy processor also delays flushes and round trips, by a few iterations of its event loop. */
-const lagFactor = 4;
 
 export class LoadReport {
   readonly table: TableWaits;

@@ -6,10 +6,12 @@
  * when that changes. So a healthy cluster sends nothing, and all nodes that hear each other reach the same result.
  */
 import { knobs } from '../../client/wire/knobs.ts';
+import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { each } from '../../client/wire/messages/flat.ts';
 import { levelOfHealth } from '../../client/wire/messages/healing-messages.ts';
 import { isOutage, type HealthFault, type UnhealthyMember } from '../../client/wire/messages/health.ts';
 import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
+import { isMuchSlower } from '../../client/wire/transport/delay-estimate.ts';
 import type { Session } from '../../client/wire/transport/session.ts';
 import type { OwnPauses } from '../own-pauses.ts';
 import type { Store } from '../store/store.ts';
@@ -139,6 +141,12 @@ export class MemberHealth {
     return (id === topology.self ? store.diskHealth.flush.bounds : peers.sessions.get(id)?.delays.get(id))?.[1];
   }
 
+  /** The part of the member's mean flush that its size does not explain. */
+  flushLatencyMsOf(id: string): number {
+    const { topology, store } = this.#options;
+    return id === topology.self ? store.diskHealth.flushLatency.meanMs : this.#conditionOf(id).flushMs;
+  }
+
   isAnotherOverloaded(id: string): boolean {
     return this.#options.topology.serving.some((other) => {
       const { isOverloaded, ownFault } = this.#conditionOf(other);
@@ -164,11 +172,14 @@ export class MemberHealth {
     return topology.currentGroups.every(({ members }) => !members.includes(id) || members.some(isFarQuicker));
   }
 
-  onCondition(from: string, [, ownFault, isOverloaded, rows]: ConditionMessage): void {
+  onCondition(from: string, message: ConditionMessage): void {
+    const [, ownFault, isOverloaded, rows] = message;
+    const named = namesOf(message)['flushMs'];
+    const flushMs = typeof named === 'number' && named > 0 ? Math.min(named, knobs.pauses.standstillMs) : 0;
     const complaints = new Map<string, UnhealthyMember>();
     for (const [node, percent, fault] of each<[string, number, HealthFault]>(rows, 3))
       complaints.set(node, { node, share: percent / 100, fault });
-    this.#options.peers.records.of(from).condition = { ownFault, isOverloaded, complaints };
+    this.#options.peers.records.of(from).condition = { ownFault, isOverloaded, flushMs, complaints };
   }
 
   /**
@@ -196,12 +207,19 @@ export class MemberHealth {
     const isOverloaded = this.#lookedAtMs - this.#overloadedAtMs < knobs.health.overloadLastsMs;
     const ownFault = this.#ownFault();
     const complaints = this.#observe(gapMs, ownFault);
-    const isSound = ownFault === null && !isOverloaded && complaints.size === 0;
-    const condition = isSound ? sound : { ownFault, isOverloaded, complaints };
+    const flushMs = this.#flushMsToReport();
+    const isSound = ownFault === null && !isOverloaded && flushMs === 0 && complaints.size === 0;
+    const condition = isSound ? sound : { ownFault, isOverloaded, flushMs, complaints };
     peers.records.of(topology.self).condition = condition;
     if (condition !== this.#sent.condition) this.#send(condition);
     if (!this.isQuiet || topology.out.length > 0 || topology.serving.some(this.#complains)) this.#combine();
     this.#probeDisk(ownFault);
+  }
+
+  #flushMsToReport(): number {
+    const ms = Math.round(this.flushLatencyMsOf(this.#options.topology.self));
+    const sentMs = this.#sent.condition.flushMs;
+    return isMuchSlower(ms, sentMs) || isMuchSlower(sentMs, ms) ? ms : sentMs;
   }
 
   #conditionOf(id: string): Condition {
@@ -223,7 +241,9 @@ export class MemberHealth {
     const { isRejecting, journalMs, tableMs, lastFlushMs } = store.diskHealth.writes;
     const { readMs } = store.cold.pages.loader;
     const isQuick = Math.max(journalMs, tableMs, lastFlushMs, readMs) <= knobs.late.msMin;
-    const typicalMs = isQuick ? 0 : this.typicalMs(({ delays }, id) => delays.get(id)?.[1] ?? 0);
+    const typicalMs = isQuick
+      ? 0
+      : this.typicalMs((_, id) => Math.max(this.flushMsOf(id) ?? 0, this.flushLatencyMsOf(id)));
     const limitMs = lateAfterMs(typicalMs, this.#conditionOf(topology.self).isOverloaded);
     // A slice of a checkpoint can have megabytes, and gets only a part of a saturated disk. Votes do not wait for it. If
     // the table really hangs, the load fills the overlay, and the store refuses writes.
@@ -304,7 +324,8 @@ export class MemberHealth {
 }
 
 function isSame(one: Condition, other: Condition, comparesShares = false): boolean {
-  if (one.ownFault !== other.ownFault || one.isOverloaded !== other.isOverloaded) return false;
+  if (one.ownFault !== other.ownFault || one.isOverloaded !== other.isOverloaded || one.flushMs !== other.flushMs)
+    return false;
   for (const { node, share, fault } of one.complaints.values()) {
     const known = other.complaints.get(node);
     if (known?.fault !== fault || (comparesShares && known.share !== share)) return false;
@@ -312,7 +333,8 @@ function isSame(one: Condition, other: Condition, comparesShares = false): boole
   return one.complaints.size === other.complaints.size;
 }
 
-function messageOf({ ownFault, isOverloaded, complaints }: Condition): ConditionMessage {
+function messageOf({ ownFault, isOverloaded, flushMs, complaints }: Condition): ConditionMessage {
   const rows = [...complaints.values()].flatMap(({ node, share, fault }) => [node, Math.round(100 * share), fault]);
-  return [Tag.condition, ownFault, isOverloaded, rows];
+  const message: ConditionMessage = [Tag.condition, ownFault, isOverloaded, rows];
+  return flushMs === 0 ? message : addNames(message, { flushMs });
 }

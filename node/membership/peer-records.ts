@@ -12,10 +12,12 @@ import { VoteTimes } from './vote-times.ts';
 export interface Condition {
   readonly ownFault: HealthFault | null;
   readonly isOverloaded: boolean;
+  /** The latency of its flushes (store/flush-latency.ts), as of its last large change. */
+  readonly flushMs: number;
   readonly complaints: ReadonlyMap<string, UnhealthyMember>;
 }
 
-export const sound: Condition = { ownFault: null, isOverloaded: false, complaints: new Map() };
+export const sound: Condition = { ownFault: null, isOverloaded: false, flushMs: 0, complaints: new Map() };
 
 export class PeerRecord implements PeerFacts {
   /** Its heartbeats measure the round trip, and bring the peer's flush time. */

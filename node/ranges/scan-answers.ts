@@ -97,7 +97,7 @@ export class ScanAnswers {
 
   onScan(requester: string, message: Scan): void {
     const [, request, epoch, waitMs, from, to, first, end, at, isNewest, since, resume, limit, flags] = message;
-    const { tombstonesOf, digestsOf, keys } = namesOf(message);
+    const { tombstonesOf, digestsOf, keys, valueBytesMax } = namesOf(message);
     const { topology, gate, nowMs } = this.#options;
     const hasKeys = Array.isArray(keys) && keys.length > 0 && keys.every(isKey);
     const range = hasKeys ? rangeOfKeys(keys, topology.partitionOf) : { from, to, first, end };
@@ -115,6 +115,7 @@ export class ScanAnswers {
       limit,
       skippedMax: this.#options.pageRowsMax,
       tombstonesOf: Array.isArray(tombstonesOf) && tombstonesOf.every(isKey) ? tombstonesOf : undefined,
+      valueBytesMax: typeof valueBytesMax === 'number' && valueBytesMax > 0 ? valueBytesMax : undefined,
       digestsOf: partitionList(digestsOf) ? (digestsOf as number[]) : undefined,
       blockedBehind: Number.POSITIVE_INFINITY,
       unsure: this.#outOfSyncIn(range),

@@ -9,6 +9,7 @@ import { messageOf } from '../../client/wire/message-of.ts';
 import { Histogram } from '../counters/histogram.ts';
 import type { Log } from '../runtime/runtime.ts';
 import { FlushDelay } from './flush-delay.ts';
+import { FlushLatency } from './flush-latency.ts';
 
 export type DiskPart = 'journal' | 'table';
 
@@ -54,6 +55,7 @@ export class DiskHealth {
   #troubles = 0;
   #lastFlushMs = 0;
   readonly flush = new FlushDelay();
+  readonly flushLatency = new FlushLatency();
   /** The durations of successful writes. */
   readonly latency: Record<DiskPart, Histogram> = { journal: new Histogram(), table: new Histogram() };
 
@@ -107,14 +109,17 @@ export class DiskHealth {
   }
 
   /** It is durable. */
-  succeeded(name: DiskPart): void {
+  succeeded(name: DiskPart, bytes = 0): void {
     const part = this.#parts[name];
     const { sinceMs, writingSinceMs } = part;
     if (writingSinceMs !== null) {
       const tookMs = this.#clock.monotonicMs() - writingSinceMs;
       this.latency[name].observe(tookMs);
-      if (name === 'journal') this.#lastFlushMs = tookMs;
-      if (name === 'journal') this.flush.flushed(tookMs);
+      if (name === 'journal') {
+        this.#lastFlushMs = tookMs;
+        this.flush.flushed(tookMs);
+        this.flushLatency.flushed(tookMs, bytes, writingSinceMs + tookMs);
+      }
     }
     part.writingSinceMs = null;
     part.failuresInRow = 0;

@@ -14,9 +14,22 @@ export function isMuchSlower(ms: number, usualMs: number): boolean {
   return ms > 1.5 * usualMs + 10;
 }
 
+/** A busy processor also delays flushes and round trips, by a few iterations of its event loop. */
+export const lagFactor = 4;
+
 /** The lag of a process whose timer fired this late. Timers are a little late in an idle process too. */
 export function lagOf(lateMs: number): number {
   return Math.max(0, Math.round(lateMs) - 3);
+}
+
+/** The mean round trip of a session, without the part that busy processors explain. */
+export function linkMsOf({ roundTripMs, meanLag }: MeanRoundTrip): number {
+  return Math.max(0, roundTripMs - lagFactor * (meanLag.ownMs + meanLag.peerMs));
+}
+
+interface MeanRoundTrip {
+  readonly roundTripMs: number;
+  readonly meanLag: { readonly ownMs: number; readonly peerMs: number };
 }
 
 interface Sample {

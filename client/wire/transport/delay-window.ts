@@ -38,6 +38,10 @@ export class DelayWindow {
   distanceMs = 0;
   /** The steady part of the present flushes and round trips, which can include a standing queue. */
   steadyMs = 0;
+  /** The mean of the present round trips, which can include any queue. */
+  meanRoundTripMs = 0;
+  /** The part of the mean flush that its size does not explain. */
+  flushMs = 0;
   /** An upper bound of the latency, if another measure gives one. */
   latencyMsMax = Number.POSITIVE_INFINITY;
   /** Other work may fill the bottleneck, so the window assumes no rate that it has not seen. */
@@ -46,6 +50,8 @@ export class DelayWindow {
   isDisturbed = false;
   /** The part of the delay that the load does not explain. */
   #latencyMs = 0;
+  /** The mean round trip when the window was last idle, or a lower one since. */
+  #idleRoundTripMs = 0;
   /** The request that is timed while in flight. Its `load` includes those that entered with it, which share its batch. */
   #timed: { readonly slot: Slot; load: number; readonly perMs: number; readonly mayJump: boolean } | null = null;
   #limit = tuning.firstBytes;
@@ -76,6 +82,10 @@ export class DelayWindow {
     return this.#delayMs;
   }
 
+  get idleRoundTripMs(): number {
+    return this.#idleRoundTripMs;
+  }
+
   get targetMs(): number {
     return this.#targetWith(this.#latencyMs);
   }
@@ -86,14 +96,21 @@ export class DelayWindow {
   }
 
   #targetWith(latencyMs: number): number {
-    return this.queueMs + Math.max(this.distanceMs + this.#slackMs, tuning.latencyFactor * latencyMs);
+    return (
+      this.queueMs + Math.max(this.distanceMs + this.#slackMs, tuning.latencyFactor * this.#atLeastUsual(latencyMs))
+    );
+  }
+
+  /** If flushes or round trips are uneven, the quickest request says little about the others. */
+  #atLeastUsual(latencyMs: number): number {
+    return Math.max(latencyMs, this.#idleRoundTripMs + this.flushMs);
   }
 
   /** A long latency allows few rounds a second, so each has to widen the window more. */
   get #gain(): number {
     // At worst, the delay grows in proportion to the window.
     const headroom = this.isCongested || this.#keepsUp ? 1 : this.queueMs / (this.#delayMs || Infinity);
-    return Math.min(tuning.gainMax, Math.max(1, headroom, (2 * this.#latencyMs) / this.queueMs));
+    return Math.min(tuning.gainMax, Math.max(1, headroom, (2 * this.#atLeastUsual(this.#latencyMs)) / this.queueMs));
   }
 
   /** Whether the load has recently caused more than the target delay. */
@@ -125,8 +142,8 @@ export class DelayWindow {
     const load = this.#inFlight + cost;
     const worstPerMs = Math.max(wideStart.worstBytesPerMs, wideStart.worstShare * this.#servedPerMs);
     if (this.isLoadUsual && load <= Math.min(windowBounds.max, leftMs * worstPerMs)) return true;
-    const wideLimit =
-      wideStart.perDistanceMs * this.distanceMs + (this.isShared ? 0 : wideStart.perLatencyMs * this.#latencyMs);
+    const latencyMs = this.#atLeastUsual(this.isShared ? 0 : this.#latencyMs);
+    const wideLimit = wideStart.perDistanceMs * this.distanceMs + wideStart.perLatencyMs * latencyMs;
     const isWide =
       !this.isCongested && load <= Math.min(wideStart.bytesMax, wideLimit, leftMs * wideStart.worstBytesPerMs);
     if (isWide) this.#limit = Math.max(this.#limit, load);
@@ -224,9 +241,13 @@ export class DelayWindow {
     const decay = Math.exp(-elapsedMs / tuning.memoryMs);
     this.#usualCost *= decay;
     this.#slackMs *= decay;
+    this.#idleRoundTripMs = Math.min(this.#idleRoundTripMs, this.meanRoundTripMs);
     if (this.#timed !== null) this.#raiseLatency(nowMs - this.#timed.slot.atMs);
-    // An idle window causes no queue.
-    else if (!this.isCongested && this.#inFlight + this.#servedPerMs < 1) this.#latencyMs = this.steadyMs;
+    else if (!this.isDisturbed && this.#inFlight + this.#servedPerMs < 1) {
+      // An idle window causes no queue.
+      this.#latencyMs = this.steadyMs;
+      this.#idleRoundTripMs = this.meanRoundTripMs;
+    }
     if (this.#inFlight === 0 && !isFull) this.#limit = this.limit;
   }
 

@@ -17,6 +17,8 @@ export interface PageWanted {
   readonly skippedMax?: number | undefined;
   /** If set, a page of rows may omit the tombstones of all other keys (ranges/omitted-tombstones.ts). */
   readonly tombstonesOf?: readonly Key[] | undefined;
+  /** A page of rows also ends once its values have so many bytes, whether or not they are returned. */
+  readonly valueBytesMax?: number | undefined;
   readonly isReverse: boolean;
   readonly withValues: boolean;
 }

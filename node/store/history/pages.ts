@@ -66,9 +66,10 @@ function rowsAt(source: Source, wanted: PageWanted, isMine: (partition: number) 
   const { range, at, limit, isReverse, withValues, tombstonesOf, skippedMax = limits.pageRowsMax } = wanted;
   const rows: Rows = [];
   let [live, passed, bytes, last, omitted] = [0, 0, 0, '', 0];
+  let valueBytesLeft = wanted.valueBytesMax ?? Infinity;
   let next: Key | null = null;
   const skipped = past.deleted.walk(range, isReverse, tombstonesOf ? at : -1, ({ key, partition, row }) => {
-    if (live >= limit || passed++ >= limit + skippedMax || bytes >= limits.pageBytesTarget) {
+    if (live >= limit || passed++ >= limit + skippedMax || bytes >= limits.pageBytesTarget || valueBytesLeft <= 0) {
       next = isReverse ? last : key;
       return 'stop';
     }
@@ -83,6 +84,7 @@ function rowsAt(source: Source, wanted: PageWanted, isMine: (partition: number) 
     if (entry === undefined) return head;
     if (entry.value !== null) {
       live++;
+      valueBytesLeft -= entry.value.length;
       past.rowsVisited += entry.value.length / bytesCountedAsRow;
     } else if (tombstonesOf) {
       omitted = Math.max(omitted, entry.version);

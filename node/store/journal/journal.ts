@@ -24,6 +24,7 @@ import type { DiskHealth } from '../disk-health.ts';
 
 /** A journal that stays in one segment for this long needs no extra spare files. */
 const idleAfterMs = 30_000;
+const fillPollMs = 2;
 
 interface Batch {
   readonly records: JournalRecord[];
@@ -138,6 +139,20 @@ export class Journal {
     if (last !== undefined) this.#force(last);
   }
 
+  /** Opens the file for the first record, and calls back once it is filled. The first write reports any error. */
+  prepare(done: () => void): void {
+    try {
+      this.#segments.reserve(0);
+    } catch {
+      return done();
+    }
+    const look = (): void => {
+      if (this.isFilling) this.#retry = this.#environment.after(fillPollMs, look);
+      else done();
+    };
+    look();
+  }
+
   /** Writes a block without records, unless there is something else to write. */
   probe(): void {
     if (this.#underWay !== null || this.#waiting.length > 0) return;
@@ -235,7 +250,7 @@ export class Journal {
     if (this.#closed) return;
     const { actions, bytes } = this.#underWay as Batch;
     this.#underWay = null;
-    this.#environment.diskHealth.succeeded('journal');
+    this.#environment.diskHealth.succeeded('journal', bytesWritten);
     this.flushes++;
     this.bytesWritten += bytesWritten;
     this.backlogBytes -= bytes;

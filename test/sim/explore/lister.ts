@@ -73,7 +73,7 @@ export class Lister {
       store: { ...source, admission: options.store.admission, whenDurable: (then) => options.store.whenDurable(then) },
     });
     this.#options = options;
-    this.#scans = new Scans({ ...shared, hedgeMs: Number.POSITIVE_INFINITY });
+    this.#scans = new Scans({ ...shared, hedgeMs: Number.POSITIVE_INFINITY, pageTargetMs: () => 100 });
     this.#answers = new ScanAnswers({
       turnBudget: { run: (read) => read() },
       spaceRules: { isInForce: () => false, earliestSnapshotOf: () => 0 },

@@ -38,6 +38,12 @@ export interface Conditions {
   readonly valueBytes: number;
   readonly perSecond: number;
   readonly forMs: number;
+  /** Of each call. Without it, the clients use their default. */
+  readonly timeoutMs?: number;
+  /** From then on, each node is stopped and started again, as soon as the previous one agrees with its peers. */
+  readonly restartsAtMs?: number;
+  /** Another client keeps listing so many bytes. */
+  readonly exportBytes?: number;
 }
 
 /** A run has about this many calls, so a low rate gives a long run. */
@@ -100,8 +106,7 @@ function drawLimits(random: Random, perSecond: number, valueBytes: number): Reso
   ]);
 }
 
-export function drawConditions(seed: number): Conditions {
-  const random = new Random(`ordinary ${seed}`);
+function drawBasics(seed: number, random: Random): Conditions {
   const ids = nodeIds(random.pick([3, 3, 3, 4, 5, 7]));
   const perSecond = random.pick([25, 40, 40, 80, 160]);
   const valueBytes = random.pick([100, 100, 1_000, 5_000, 20_000]);
@@ -123,5 +128,60 @@ export function drawConditions(seed: number): Conditions {
   };
 }
 
-/** Distance and a brief pause are no fault of a node, but a step that slows only some nodes is. */
-export const hasEqualNodes = ({ step, nodes }: Conditions): boolean => step === null || step.nodes.length === nodes;
+/** Varies by up to `rangeMs`, either all the time or in one case of twenty. */
+function drawUneven(random: Random, { baseMs }: Latency, rangeMs: number): Latency {
+  const jitterMs = random.pick([0.25, 0.5, 1]) * rangeMs;
+  if (random.chance(0.6)) return { baseMs, jitterMs, tailChance: 0, tailMs: 0 };
+  return { baseMs, jitterMs: baseMs, tailChance: 0.05, tailMs: jitterMs / 2 };
+}
+
+/** A window closes only after seconds, and a call fails only once its deadline has passed too. */
+function sustained(basics: Conditions, forMs: number): Conditions {
+  // More than a megabyte a second would only make the run dear.
+  return { ...basics, perSecond: Math.min(basics.perSecond, 1_000_000 / basics.valueBytes), forMs };
+}
+
+/** A value is written three times: into the journal, into the table, and as the zeros of a new journal file. */
+function withSlowDisks(random: Random, conditions: Conditions): Conditions {
+  const neededPerSecond = 3 * conditions.perSecond * (conditions.valueBytes + 1_000);
+  const diskBytesPerSecond = Math.max(2 * neededPerSecond, random.pick([1e6, 3e6, 10e6]));
+  return { ...conditions, limits: { ...conditions.limits, diskBytesPerSecond } };
+}
+
+/** The export takes whatever the calls leave of the links. */
+function withExport(random: Random, conditions: Conditions): Conditions {
+  const neededPerSecond = conditions.perSecond * (rowsPerList * conditions.valueBytes + 2_000);
+  const linkBytesPerSecond = Math.max(2 * neededPerSecond, random.pick([250_000, 500_000, 2_500_000]));
+  return { ...conditions, exportBytes: 2_000_000, limits: { ...conditions.limits, linkBytesPerSecond } };
+}
+
+/** Three seconds, unless the longest round trips and flushes would take more than two thirds of that. */
+function timeoutOf({ link, flush, distances, step, pauses, kinds }: Conditions): number {
+  const longestMs = ({ baseMs, jitterMs, tailMs }: Latency): number => baseMs + jitterMs + 2 * tailMs;
+  const stepMs = step?.extraMs ?? 0;
+  const farthestMs = Math.max(...distances.map(([, , ms]) => ms));
+  const roundTripMs = 2 * longestMs(link) + farthestMs + (step?.part === 'disks' ? 0 : stepMs);
+  const flushMs = longestMs(flush) + (step?.part === 'disks' ? stepMs : 0);
+  const reads = kinds.includes('many-reads') ? 7 : 1;
+  // A read goes to a node and on to a replica. A commit can take two rounds, and each can wait for an earlier flush.
+  const callMs = (2 * reads + 3) * roundTripMs + 4 * flushMs + Math.max(0, ...pauses.map(({ forMs }) => forMs));
+  return Math.max(3_000, Math.ceil(1.5 * callMs));
+}
+
+export function drawConditions(seed: number): Conditions {
+  const random = new Random(`ordinary ${seed}`);
+  let conditions = drawBasics(seed, random);
+  if (random.chance(0.25)) return conditions;
+  conditions = sustained(conditions, 12_000);
+  if (random.chance(0.5)) conditions = { ...conditions, flush: drawUneven(random, conditions.flush, 400) };
+  if (random.chance(0.25)) conditions = { ...conditions, link: drawUneven(random, conditions.link, 200) };
+  if (random.chance(0.4)) conditions = withSlowDisks(random, conditions);
+  if (random.chance(0.25)) conditions = withExport(random, conditions);
+  if (random.chance(0.25)) conditions = { ...conditions, restartsAtMs: 2_000, forMs: 20_000 };
+  return { ...conditions, timeoutMs: timeoutOf(conditions) };
+}
+
+/** Distance and a brief pause are no fault of a node, but a restart is, and so is a step that slows only some nodes. */
+export function hasEqualNodes({ step, nodes, restartsAtMs }: Conditions): boolean {
+  return restartsAtMs === undefined && (step === null || step.nodes.length === nodes);
+}

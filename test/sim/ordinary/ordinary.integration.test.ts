@@ -18,7 +18,7 @@ it.each([1, 6])(
 );
 
 it('finds failed calls, a long p99 and suspicions', () => {
-  const own = { calls: [{ ms: 1, error: 'overloaded' }], suspicions: ['n1: replica lags'] };
+  const own = { calls: [{ ms: 1, error: 'overloaded' }], suspicions: ['n1 lags'] };
   const findings = findingsOf({ step: null }, own, [own, { calls: [{ ms: 10 }] }]);
   expect(findings.map((text) => text.split(':')[0])).toEqual(['failed', 'slow', 'suspected']);
 });

@@ -15,12 +15,13 @@ export interface CallResult {
 
 export interface Result {
   readonly calls: readonly CallResult[];
-  /** What nodes have concluded about themselves or each other. */
+  /** What nodes have concluded about themselves or each other. Each begins with the suspected node. */
   readonly suspicions: readonly string[];
 }
 
 const lists = 4;
-const suspiciousEvents = ['this node steps aside', 'replica lags'];
+const exportRowBytes = 20_000;
+const shippedSegmentBytes = 2 ** 24;
 
 const transfer = (db: Database, id: number, value: string, lookups: number): Promise<unknown> =>
   db.transaction(async (tx) => {
@@ -39,6 +40,8 @@ const operations: Record<CallKind, (db: Database, id: number, value: string) => 
   list: (db, id) => db.list({ prefix: [['list', id % lists]] }).toArray(),
 };
 
+const failureOf = (error: Error & { code?: string }): { error: string } => ({ error: error.code ?? error.message });
+
 function scheduleStep(world: World, ids: readonly string[], { part, nodes, extraMs, atMs, forMs }: Step): void {
   const hosts = part === 'links' ? ids : world.hosts().map(({ name }) => name);
   const links = hosts
@@ -54,14 +57,52 @@ function scheduleStep(world: World, ids: readonly string[], { part, nodes, extra
 
 function watchSuspicions({ world, ids, nodes }: SimulatedCluster): Set<string> {
   const suspicions = new Set<string>();
-  world.onLog = (host, event) => void (suspiciousEvents.includes(event) && suspicions.add(`${host}: ${event}`));
+  world.onLog = (host, event, details) => {
+    if (event === 'this node steps aside') suspicions.add(`${host} steps aside`);
+    if (event === 'replica lags') suspicions.add(`${(details as { peer: string }).peer} lags`);
+  };
   const look = (turn: number): void => {
-    const { unhealthy = [] } = nodes.get(ids[turn % ids.length]!)!.status as { unhealthy?: { node: string }[] };
+    const status = nodes.get(ids[turn % ids.length]!)?.status ?? {};
+    const { unhealthy = [] } = status as { unhealthy?: { node: string }[] };
     for (const { node } of unhealthy) suspicions.add(`${node} is unhealthy`);
     world.after(1_000, () => look(turn + 1));
   };
   look(0);
   return suspicions;
+}
+
+async function restartAll(cluster: SimulatedCluster, code: Code, afterMs: number): Promise<void> {
+  const { driver, ids, nodes } = cluster;
+  const agrees = (id: string): boolean => {
+    const lag = nodes.get(id)?.status['lag'] as { lastAgreementMs: number | null } | undefined;
+    return typeof lag?.lastAgreementMs === 'number';
+  };
+  await driver.sleep(afterMs);
+  for (const id of ids) {
+    cluster.restartNode(id, 1_000, code);
+    while (!agrees(id)) await driver.sleep(200);
+  }
+}
+
+async function fillExport(db: Database, bytes: number): Promise<void> {
+  for (let row = 0; row < bytes / exportRowBytes; row += 20)
+    await db.transaction((tx) => {
+      for (let i = row; i < row + 20; i++) tx.set(['export', i], 'x'.repeat(exportRowBytes));
+    });
+}
+
+/** Lists until `forMs` has passed. It counts as one call, which fails if a page does, and takes no time. */
+async function keepExporting({ world, driver }: SimulatedCluster, db: Database, forMs: number): Promise<CallResult> {
+  const endMs = world.nowMs + forMs;
+  try {
+    while (world.nowMs < endMs) {
+      await db.list({ prefix: ['export'] }).toArray();
+      await driver.sleep(500);
+    }
+    return { atMs: 0, ms: 0 };
+  } catch (error) {
+    return { atMs: 0, ms: 0, ...failureOf(error as Error) };
+  }
 }
 
 async function makeCalls(
@@ -75,10 +116,7 @@ async function makeCalls(
   const call = async (atMs: number): Promise<CallResult> => {
     const beganMs = world.nowMs;
     const operation = operations[random.pick(conditions.kinds)];
-    const failure = await operation(random.pick(clients), random.below(1e9), value).then(
-      () => null,
-      (error: Error & { code?: string }) => ({ error: error.code ?? error.message }),
-    );
+    const failure = await operation(random.pick(clients), random.below(1e9), value).then(() => null, failureOf);
     return { atMs, ms: world.nowMs - beganMs, ...failure };
   };
   const calls: Promise<CallResult>[] = [];
@@ -92,32 +130,42 @@ async function makeCalls(
 }
 
 export async function runUnder(conditions: Conditions, code: Code): Promise<Result> {
-  const { seed, link, flush, step } = conditions;
+  const { seed, link, flush, step, timeoutMs, restartsAtMs, exportBytes } = conditions;
   const cluster = new SimulatedCluster(nodeIds(conditions.nodes), {
     seed: `ordinary ${seed}`,
     network: { latency: link },
     disk: { flush },
     settings: { partitions: 16 },
-    store: { journalSegmentBytes: 2 ** 21 },
+    // A restarted node fills a new journal file, so its size matters.
+    store: { journalSegmentBytes: restartsAtMs === undefined ? 2 ** 21 : shippedSegmentBytes },
   });
   const { world, driver, ids } = cluster;
   // Hashing every frame would take much of the run's time.
   world.trace.record = () => {};
   world.network.geography.lay(ids, conditions.distances);
   await cluster.start(2_000, () => code);
-  const connecting = Array.from({ length: conditions.clients }, (_, i) => cluster.connect(`c${i}`, {}, code.connect));
+  const connect = (host: string, options = {}): Promise<Database> => cluster.connect(host, options, code.connect);
+  const connecting = Array.from({ length: conditions.clients }, (_, i) => connect(`c${i}`, { timeoutMs }));
   const clients = await world.settle(Promise.all(connecting));
+  const exporter = exportBytes === undefined ? null : await world.settle(connect('exporter'));
   const run = async (): Promise<Result> => {
-    await (clients[0] as Database).transaction((tx) => {
-      for (let i = 0; i < lists * rowsPerList; i++)
-        tx.set([['list', i % lists], Math.floor(i / lists)], 'x'.repeat(conditions.valueBytes));
-    });
+    await (clients[0] as Database).transaction(
+      (tx) => {
+        for (let i = 0; i < lists * rowsPerList; i++)
+          tx.set([['list', i % lists], Math.floor(i / lists)], 'x'.repeat(conditions.valueBytes));
+      },
+      { timeoutMs: 30_000 },
+    );
+    if (exporter !== null) await fillExport(exporter, exportBytes ?? 0);
     await driver.sleep(2_000);
     limitResources(world, ids, ids, conditions.limits);
     if (step !== null) scheduleStep(world, ids, step);
     for (const { node, atMs, forMs } of conditions.pauses) world.after(atMs, () => world.host(node).pause(forMs));
     const suspicions = watchSuspicions(cluster);
-    return { calls: await makeCalls(world, driver, clients, conditions), suspicions: [...suspicions] };
+    if (restartsAtMs !== undefined) void restartAll(cluster, code, restartsAtMs);
+    const exports = exporter === null ? [] : [keepExporting(cluster, exporter, conditions.forMs)];
+    const calls = await makeCalls(world, driver, clients, conditions);
+    return { calls: [...calls, ...(await Promise.all(exports))], suspicions: [...suspicions] };
   };
   return cluster.run(run, 600_000);
 }

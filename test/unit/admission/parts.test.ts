@@ -186,13 +186,16 @@ describe('a gate', () => {
 });
 
 it('a flush that a background write has lengthened does not count as latency', () => {
-  const disk = { flushMs: 0, isBusy: false, isShared: false };
-  const zeros = ['nowMs', 'distanceMs', 'roundTripMs'].map((name) => [name, () => 0]);
+  const disk = { flushMs: 0, isBusy: false };
+  const zeros = ['nowMs', 'distanceMs', 'roundTripMs', 'meanRoundTripMs', 'flushLatencyMs'].map((name) => [
+    name,
+    () => 0,
+  ]);
   const admission = new Admission({
     ...Object.fromEntries(zeros),
     pauses: { lateMs: 0 },
     flushMs: () => disk.flushMs,
-    isAnotherOverloaded: () => disk.isShared,
+    isAnotherOverloaded: () => false,
     isWritingInBackground: () => disk.isBusy,
   });
   const steadyMsAt = (flushMs, isBusy) => {
@@ -204,6 +207,4 @@ it('a flush that a background write has lengthened does not count as latency', (
   expect(steadyMsAt(300, true)).toBe(5);
   expect(steadyMsAt(300, false)).toBe(300);
   expect(steadyMsAt(20, true)).toBe(20);
-  disk.isShared = true;
-  expect(steadyMsAt(20, false)).toBe(0);
 });

@@ -13,7 +13,12 @@ function inOverload() {
   const health = new MemberHealth({
     topology: { self: 'n1', active: ids, serving: ids, out: [] },
     peers: { records: new PeerRecords(), sessions: new Map(), contacts: { watched: new Set() }, distances: {} },
-    store: { diskHealth: { writes }, admission, cold: { pages: { loader: { readMs: 0 } } }, probeDisk() {} },
+    store: {
+      diskHealth: { flushLatency: { meanMs: 0 }, writes },
+      admission,
+      cold: { pages: { loader: { readMs: 0 } } },
+      probeDisk() {},
+    },
     levels: { current: 5 },
     pauses: { totalMs: 0 },
     nowMs: () => nowMs,

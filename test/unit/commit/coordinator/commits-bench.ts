@@ -86,7 +86,7 @@ export class Bench {
       spaceRules: new SpaceRules({ isDurable: () => true }), spaceRecords: () =>
         ({ admitRows: () => ['not-ready', ''], isOfRestore: () => false }),
       defaultProtocol: 2, outcomeRetentionMs: 150_000, isStaying: (node) => outbox.isUp(node),
-      confirmations: new Confirmations({ ...shared, reads: this.reads, scans: new Scans(shared) }),
+      confirmations: new Confirmations({ ...shared, reads: this.reads, scans: new Scans({ ...shared, pageTargetMs: () => 100 }) }),
       admission: new Admission({ ...shared, flushMs: () => 0, linkQueueMs: () => 0, isSaturated: () => false, tickIntervalMs: 50, wallMs: shared.nowMs, distanceMs: () => 0 }),
     });
   }

@@ -1,0 +1,46 @@
+/** Disks and links that are uneven or narrow, under a load far below their capacity. */
+import { expect, it } from 'vitest';
+import { latency, SimulatedCluster } from '../../../bench/runner/simulated.ts';
+import { checkout, quantileMs } from './compare.ts';
+import { runUnder } from './run.ts';
+
+const cluster = { seed: 1, nodes: 3, clients: 1, distances: [], link: latency(0.1), flush: latency(1), limits: {} };
+const load = { kinds: ['put'], valueBytes: 5_000, perSecond: 60, forMs: 10_000, timeoutMs: 3_000 };
+const usual = { ...cluster, ...load, step: null, pauses: [] };
+
+it.each([
+  { flush: latency(5, 400) },
+  { flush: { ...latency(2, 3), tailChance: 0.05, tailMs: 200 } },
+  { link: latency(0.5, 200) },
+])('a steady load meets its deadlines, and no node counts as unhealthy: %o', async (uneven) => {
+  const { calls, suspicions } = await runUnder({ ...usual, ...uneven }, checkout);
+  expect(quantileMs(calls, 1)).toBeLessThan(2_000);
+  expect(suspicions.filter((text) => text.endsWith('unhealthy'))).toEqual([]);
+});
+
+it('a node with a quick disk allows for the uneven disks of its peers', async () => {
+  const simulated = new SimulatedCluster(['n1', 'n2', 'n3'], { seed: 'uneven peers' });
+  const { world, driver } = simulated;
+  await simulated.start(1_000);
+  const random = world.random.fork('flushes');
+  for (const id of ['n2', 'n3']) world.host(id).disk.durationMs = () => random.between(5, 300);
+  const db = await world.settle(simulated.connect('client', { timeoutMs: 3_000 }));
+  const results = await simulated.run(async () => {
+    await driver.sleep(3_000);
+    const calls = [];
+    for (let i = 0; i < 600; i++) {
+      calls.push(db.set(['key', i], 'x'.repeat(5_000)).catch(({ code }) => ({ code })));
+      await driver.sleep(15);
+    }
+    return Promise.all(calls);
+  });
+  expect(results.filter((result) => 'code' in result)).toEqual([]);
+});
+
+it.each([3, 4])('an export over narrow links of %i nodes leaves room for small writes', async (nodes) => {
+  const beside = { nodes, valueBytes: 500, perSecond: 10, exportBytes: 2_000_000 };
+  const limits = { linkBytesPerSecond: 500_000 };
+  const { calls, suspicions } = await runUnder({ ...usual, ...beside, limits }, checkout);
+  expect(suspicions).toEqual([]);
+  expect(quantileMs(calls, 1)).toBeLessThan(600);
+});
