@@ -120,8 +120,8 @@ export const consistentReadBugs: readonly PlantedBug[] = [
   }),
   scripted('snapshot-with-later-index', 'A lookup trusts an index that was built after the snapshot.', {
     module: 'client/layers/indexes/transaction-lookup.ts',
-    find: 'requireBuilt($router, $lookup, $tx.moment, withinAttempt($tx))',
-    replace: 'requireBuilt($router, $lookup, { at: -1, line: null }, withinAttempt($tx))',
+    find: 'requireBuilt($router, $lookup, $tx.moment, { signal: $attempt.signal })',
+    replace: 'requireBuilt($router, $lookup, { at: -1, line: null }, { signal: $attempt.signal })',
   }),
   scripted('snapshot-not-renewed', 'A long report loses its history.', {
     module: 'client/ranges/history-hold.ts',
