@@ -116,7 +116,7 @@ class Lookups implements Workload {
     const { outcome, error } = await ended(this[kind](call), ['unique-violation', 'history-gone']);
     done();
     if (error?.code === 'history-gone') demandCause(this.#chronicle, error, clockMs);
-    if (!client.hasty && error !== undefined && error.code !== 'unique-violation') throw error;
+    else if (!client.hasty && error !== undefined && error.code !== 'unique-violation') throw error;
     this.#recorder[outcome === 'failed' ? 'fail' : outcome](id);
     if (outcome === 'ok' && read !== undefined)
       this.#reads.push({
