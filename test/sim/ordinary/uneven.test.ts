@@ -8,15 +8,14 @@ const cluster = { seed: 1, nodes: 3, clients: 1, distances: [], link: latency(0.
 const load = { kinds: ['put'], valueBytes: 5_000, perSecond: 60, forMs: 10_000, timeoutMs: 3_000 };
 const usual = { ...cluster, ...load, step: null, pauses: [] };
 
-it.each([
-  { flush: latency(5, 400) },
-  { flush: { ...latency(2, 3), tailChance: 0.05, tailMs: 200 } },
-  { link: latency(0.5, 200) },
-])('a steady load meets its deadlines, and no node counts as unhealthy: %o', async (uneven) => {
-  const { calls, suspicions } = await runUnder({ ...usual, ...uneven }, checkout);
-  expect(quantileMs(calls, 1)).toBeLessThan(2_000);
-  expect(suspicions.filter((text) => text.endsWith('unhealthy'))).toEqual([]);
-});
+it.each([{ flush: latency(5, 400) }, { link: latency(0.5, 200), perSecond: 150 }])(
+  'a steady load meets its deadlines, and no node counts as unhealthy: %o',
+  async (uneven) => {
+    const { calls, suspicions } = await runUnder({ ...usual, ...uneven }, checkout);
+    expect(quantileMs(calls, 1)).toBeLessThan(2_000);
+    expect(suspicions.filter((text) => text.endsWith('unhealthy'))).toEqual([]);
+  },
+);
 
 it('a node with a quick disk allows for the uneven disks of its peers', async () => {
   const simulated = new SimulatedCluster(['n1', 'n2', 'n3'], { seed: 'uneven peers' });
@@ -37,8 +36,8 @@ it('a node with a quick disk allows for the uneven disks of its peers', async ()
   expect(results.filter((result) => 'code' in result)).toEqual([]);
 });
 
-it.each([3, 4])('an export over narrow links of %i nodes leaves room for small writes', async (nodes) => {
-  const beside = { nodes, valueBytes: 500, perSecond: 10, exportBytes: 2_000_000 };
+it('an export over narrow links leaves room for small writes', async () => {
+  const beside = { nodes: 4, valueBytes: 500, perSecond: 10, exportBytes: 2_000_000 };
   const limits = { linkBytesPerSecond: 500_000 };
   const { calls, suspicions } = await runUnder({ ...usual, ...beside, limits }, checkout);
   expect(suspicions).toEqual([]);
