@@ -1,5 +1,5 @@
 /**
- * Deletes a range in batches. Each page lists recent data, so the call needs no history however long it runs.
+ * Deletes a range in batches. Each page lists current data, so the call needs no history however long it runs.
  *
  * Nodes store keys in the order of their hashes. So the keys of many pages are sorted in that order first: a batch then
  * involves few partitions and one replica group, and a checkpoint rewrites few pages of the table.
@@ -159,7 +159,8 @@ function refuseMissingValues(selector: Selector): void {
 async function nextRows(pager: Pager, rowsMax: number): Promise<Listed[]> {
   const rows: Listed[] = [];
   for (let bytes = 0; !pager.isDone && rows.length < rowsMax && bytes < windowBytesMax;) {
-    const page = await pager.nextRecent(Math.min(limits.pageRowsMax, rowsMax - rows.length));
+    pager.moment = present;
+    const page = await pager.next(Math.min(limits.pageRowsMax, rowsMax - rows.length));
     for (const [key, version, cell] of eachOf<[EncodedKey, Version, Cell]>(unpackRows(page.rows), 3)) {
       const value = cell instanceof Uint8Array ? cell : null;
       rows.push({ key, version, value });

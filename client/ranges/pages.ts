@@ -2,14 +2,13 @@
 import type { EncodedKey } from '../keys/keys.ts';
 import type { Router } from '../connection/routing.ts';
 import { keyRange, type KeyRange } from '../wire/placement/key-range.ts';
-import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { addNames } from '../wire/messages/fields.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import { summaryOf } from '../wire/messages/packed-rows.ts';
 import { NEWEST, RangeFlag, type RangeMessage } from '../wire/messages/range-messages.ts';
 import { isInGap, partsAround, rowsOutside, type Gap } from './gap.ts';
-import { present, type Moment } from './instant.ts';
+import type { Moment } from './instant.ts';
 import type { Ask, Page, PageRequest, Route } from './page-call.ts';
 import { isEmpty } from './selector.ts';
 import type { TenantSpans } from './tenant-spans.ts';
@@ -30,8 +29,6 @@ export interface Scan {
 
 /** A node's current read timestamp may lag its clock by about half of this. */
 export const presentLagMs = 100;
-
-const sharedTimestampMs = 2_000;
 
 /** A short list across tenants would otherwise take several requests for each small tenant that has none of its rows. */
 const searchRowsMin = 200;
@@ -75,7 +72,7 @@ export class Pager {
   }
 
   /** Fetches up to `limit` rows. A page may be empty although more follow. A limit of 0 fetches only the timestamp. */
-  async next(limit: number, mayBeLater = this.#scan.isValidated === true): Promise<Page> {
+  async next(limit: number): Promise<Page> {
     const gap = this.#scan.gap ?? null;
     const isPresent = this.moment.at === NEWEST;
     if (isPresent) this.#presentAskedMs = this.#router.nowMs() - (this.moment.staleMs ?? 0);
@@ -87,7 +84,7 @@ export class Pager {
     this.#triesPoint = false;
     if (page.isPoint === true) return page;
     if (!isPresent && this.#mayHaveExpired(page)) {
-      if (mayBeLater) return this.#nextAtPresent(limit);
+      if (this.#scan.isValidated === true) return this.#nextAtPresent(limit);
       if (this.#rows === 0 && !this.#hasRestarted) return this.#restart(limit);
     }
     this.firstAt ??= page.at;
@@ -96,20 +93,6 @@ export class Pager {
     if (limit > 0 && page.next !== null) this.#rest = restOf(this.#rest, page.next, this.#isReverse);
     this.isDone = this.#isEmpty || (limit > 0 && page.next === null) || isEmpty(this.#rest);
     return page;
-  }
-
-  /** For a long pass that needs no snapshot. Its pages share a timestamp for a moment, so that one replica can serve them. */
-  async nextRecent(limit: number): Promise<Page> {
-    const askedMs = this.#presentAskedMs ?? -Infinity;
-    if (this.#router.nowMs() >= askedMs + sharedTimestampMs) this.moment = present;
-    if (this.moment.at === NEWEST) return this.next(limit);
-    try {
-      return await this.next(limit, true);
-    } catch (error) {
-      if (!(error instanceof DtpError) || error.code !== 'history-gone') throw error;
-      this.moment = present;
-      return this.next(limit);
-    }
   }
 
   /** Uses the nodes' time plus the elapsed time, so the client's wall clock does not matter. */

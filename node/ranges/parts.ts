@@ -1,7 +1,6 @@
 /** The components that read ranges and keep history. They do not depend on a coordinator. */
 import type { Log } from '../runtime/runtime.ts';
 import { ClosedTimestamps, type ClosedTimestampsOptions } from './closed-timestamps.ts';
-import { CompleteTimestamps, type CompleteTimestampsOptions } from './complete-timestamps.ts';
 import { RangeGuard, type RangeGuardOptions } from './guard.ts';
 import { Horizon, type HorizonOptions } from './horizon.ts';
 import { Listeners, type ListenersOptions } from './listeners.ts';
@@ -18,14 +17,12 @@ export type RangePartsOptions = ClosedTimestampsOptions &
   TurnBudgetOptions &
   RangeGuardOptions &
   ScansOptions &
-  CompleteTimestampsOptions &
   HistoryTransferOptions &
   Omit<ScanAnswersOptions, 'closedTimestamps' | 'turnBudget'> &
   Omit<WatchesOptions, 'scans' | 'closedTimestamps'> & { readonly log: Pick<Log, 'warn'> };
 
 export interface RangeParts {
   readonly closedTimestamps: ClosedTimestamps;
-  readonly completeTimestamps: CompleteTimestamps;
   readonly turnBudget: TurnBudget;
   readonly malformedKeys: MalformedKeys;
   readonly horizon: Horizon;
@@ -39,14 +36,12 @@ export interface RangeParts {
 
 export function rangePartsOf(options: RangePartsOptions): RangeParts {
   const closedTimestamps = new ClosedTimestamps(options);
-  const completeTimestamps = new CompleteTimestamps(options);
-  const scans = new Scans({ ...options, completeTimestamps });
+  const scans = new Scans(options);
   const turnBudget = new TurnBudget(options);
   const malformedKeys = new MalformedKeys(options.log);
   return {
     malformedKeys,
     closedTimestamps,
-    completeTimestamps,
     turnBudget,
     scans,
     scanAnswers: new ScanAnswers({ ...options, closedTimestamps, turnBudget, malformedKeys }),

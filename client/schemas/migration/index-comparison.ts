@@ -60,7 +60,7 @@ export class IndexComparison {
 
   /** Each stored entry cancels out that of its row. */
   async addStored(pagesOf: Pages): Promise<void> {
-    for await (const { rows } of pagesOf(this.#entries, { keysOnly: !this.index.isUnique, isRecent: true }))
+    for await (const { rows } of pagesOf(this.#entries, { keysOnly: !this.index.isUnique }))
       for (const entry of rows) this.#add(entry.key, this.#rowOf(entry), entry);
   }
 

@@ -65,32 +65,6 @@ function oneState(nodes: readonly ReleaseName[]): Script {
 }
 
 export const consistentReadScripts = {
-  'a long list reads most of its pages on one replica, while others write': {
-    async run(scene) {
-      const { db, useOnly } = scene;
-      await setAll(db, keysUpTo(100), 'old');
-      await useOnly('n1');
-      const [scans, list] = [counter(scene, Tag.scan), db.list(['k'])];
-      const { value: first } = await list.next();
-      await setAll(db, keysUpTo(101).slice(-3), 'new');
-      const values = [first!, ...(await list.toArray())].map(({ value }) => value);
-      assert.deepEqual(values, Array(100).fill('old'));
-      assert(scans() < 10, `${scans()} of 20 pages have needed another replica`);
-    },
-  },
-
-  'a long list does not rely on a replica that has missed a write': {
-    async run({ db, cluster, useOnly }) {
-      await setAll(db, keysUpTo(60), 'old');
-      cluster.world.network.partition(['n1'], ['n2']);
-      await useOnly('n2');
-      await db.set(['k', 40], 'new');
-      await useOnly('n1');
-      // The monitor checks the pages too.
-      assert.equal((await db.list(['k']).toArray())[40]?.value, 'new');
-    },
-  },
-
   'a report sees one state in several replica groups': oneState(Array<ReleaseName>(5).fill('present')),
   'a report sees one state below feature level 5': oneState(['present', 'fourth', 'present']),
   'a report sees one state on nodes of 0.4.0': oneState(['fourth', 'fourth', 'fourth']),

@@ -23,16 +23,6 @@ const ordering = (name: string, wrong: string, patch: Patch): PlantedBug => ({
 });
 
 export const consistentReadBugs: readonly PlantedBug[] = [
-  scripted('list-alone-without-digests', 'A replica answers a long list alone although its digests differ.', {
-    module: 'node/ranges/complete-timestamps.ts',
-    find: 'this.$agreesWithMajority($digests ?? new Map())',
-    replace: 'true',
-  }),
-  scripted('list-alone-uncompared', 'A replica answers every later page alone.', {
-    module: 'node/ranges/scans.ts',
-    find: 'this.$options.completeTimestamps?.has($at) === true',
-    replace: 'true',
-  }),
   scripted('keys-read-at-present', 'A replica returns the current values of the keys.', {
     ...keysAt,
     find: '$history.entryAt($key, $at, $head)',
