@@ -135,3 +135,10 @@ it('removes the entries of a row that the function of a higher version rejects',
     await db.set(next(1), { code: 'other', shelf: 0, price: 50 });
     expect(await db.count(first.by.price.range({ end: 2 }))).toBe(0);
   }));
+
+it('leaves the unique value of another row alone when a changed schema deletes a row', () =>
+  run(async ({ db }) => {
+    await db.setMany(['a', 'A'].map((code, id) => [first(id), { code, shelf: 0, price: id }]));
+    await db.delete(define({ version: 1 }, Item.extend({ code: z.string().toLowerCase() }))(1));
+    expect((await db.first(first.by.code.equals('a')))?.key).toEqual(['item', 0]);
+  }));

@@ -90,6 +90,7 @@ it.each([
   ['Promise.race', (wf) => plain(wf).then(() => next(wf)), [expect.stringContaining('open on the channel x')]],
   ['wf.race', (wf) => race(wf).then(() => next(wf)), []],
   ['one receive after another', (wf) => next(wf).then(() => next(wf)), []],
+  ['Promise.all', (wf) => Promise.all([next(wf), next(wf)]), []],
   ['two channels', (wf) => Promise.all([next(wf), wf.receive('y', { timeoutMs: 10 })]), []],
 ])('warns only of two open receives on one channel: %s', (_what, fn, expected) =>
   withRun(async ({ db, launch, result }) => {
