@@ -220,6 +220,20 @@ export const consistentReadScripts = {
     },
   },
 
+  // Digests do not show that a key has left its place, so every page needs a second replica.
+  'a long list has the row whose key is damaged in the key index of one replica': {
+    async run({ db, cluster, sleep, useOnly }) {
+      await setAll(db, [...Array.from({ length: 100 }, (_, id) => ['acct', id]), ['bank', 1]], 1);
+      await useOnly('n1');
+      const { disk } = cluster.world.host('n1');
+      const isOfIndex = (key: Buffer): boolean => key.toString('latin1', 0, 1) === 'k' && key.includes('acct');
+      const [position, { key }] = [...disk.table.rows.entries()].filter(([, row]) => isOfIndex(row.key)).at(-10)!;
+      disk.flipTableKeyBit(position, key.indexOf('acct'), 4);
+      await sleep(100);
+      assert.equal((await db.list(['acct']).toArray()).length, 100);
+    },
+  },
+
   'held keys stop a writer, but no report': {
     async run({ db }) {
       await setAll(db, ['a', 'b'], 'old');
