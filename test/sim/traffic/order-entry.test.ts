@@ -58,6 +58,6 @@ it('order entry needs few messages under contention, and hardly reruns without i
 
   // One seed gives 9 to 10.7 frames per call, depending on the order of conflicts.
   const counts = [framesPerCall];
-  for (const seed of [2, 3, 4, 5, 6]) counts.push((await underContention(seed)).framesPerCall);
+  for (const seed of [2, 3, 4, 5, 6, 7, 8, 9, 10]) counts.push((await underContention(seed)).framesPerCall);
   expect(counts.reduce((sum, count) => sum + count) / counts.length).toBeLessThanOrEqual(10);
 });
