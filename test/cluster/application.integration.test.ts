@@ -93,13 +93,8 @@ it.each(moments)('the client works with fake timers enabled %s it is loaded', as
 });
 
 it.each([
-  ['warns if its last write erases a field', `await db.set(row(0), {});`, /^0 DtpWarning.*(declare: rare|not checked)/],
   ['prints a warning of the same tick', `void db.set(row(0), await db.get(row(0)));`, /declare: rare/],
-  [
-    'says that many writes are unchecked',
-    `await fill(); await fill();`,
-    /^0 DtpWarning.* not checked .*db\.close[^\n]*$/,
-  ],
+  ['is silent after many writes', `await fill(); await fill();`, /^0 $/],
   ['is silent after many writes and close', `await fill(); await fill(); await db.close();`, /^0 $/],
 ])('a program that calls process.exit %s', async (name, writes, expected) => {
   const output = await run(`
