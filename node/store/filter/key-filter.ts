@@ -30,7 +30,7 @@ interface Source extends Pick<DivisionSource, 'rows'> {
 
 const state = { unknown: 0, loading: 1, known: 2 } as const;
 /** Each lookup that a known leaf would have saved pays for so many rows, so a node that adds few keys loads little. */
-const rowsPerLookup = 32;
+const rowsPerLookup = 8;
 const rowsPerSeek = 8;
 
 export class KeyFilter {
