@@ -123,7 +123,10 @@ const store = section({
   checkpointIntervalMs: whole(10, 600_000).default(10_000),
   /** Keys per transaction of the table. Transactions of many thousands leave a free list that slows down all later ones. */
   checkpointSliceKeys: whole(1, 1_000).default(500),
-  /** Versions kept in memory to check reads against, about 200 bytes each; a look-up in the table costs a hundred times more. It also bounds the key filter. */
+  /**
+   * Versions kept in memory to check reads against, about 200 bytes each; a look-up in the table costs a hundred times more.
+   * It also bounds the key filter.
+   */
   headCacheEntries: whole(0, 100_000_000).default(() => withinMemory(200_000)),
 });
 

@@ -83,6 +83,7 @@ const { by } = invoice;
 [by.recent.equals('open'), by.recent.equals('open', new Date()), by.recent.range('paid', { end: Date.now() }), by.recent.range()];
 [by.recent.range({ start: 'o' }), by.tag.equals('a'), by.month.equals('any'), by.number(17)];
 const status: 'open' | 'paid' | undefined = (await db.first(by.number.equals(17)))?.value.status;
+// A wrong path or lookup value must not compile, so each directive below is an assertion.
 // @ts-expect-error
 by.number.equals('17');
 // @ts-expect-error
