@@ -4,13 +4,13 @@ import type * as client from '../../client/index.ts';
 import { load, released, sixthRelease, whyMissing } from '../../test/compat/released.ts';
 import { hasCheckpointed } from '../bulk/site.ts';
 import { whole, words } from '../options.ts';
-import { milliseconds, number, say, table } from '../report/table.ts';
+import { say, table } from '../report/table.ts';
 import { presentCheckout } from '../runner/builds.ts';
 import { benchmark, requireAvailable, type BenchmarkRun } from '../runner/command.ts';
 import { callTimeoutMs, Stage } from '../runner/stage.ts';
 import { postgres } from '../targets/postgres.ts';
 import { startPostgres } from '../workflows/postgres.ts';
-import { lightCallsPerSecond, measure, type Result, type Results, type Side } from './measure.ts';
+import { describe, lightCallsPerSecond, measure, type Result, type Results, type Side } from './measure.ts';
 import { clusterSteps, goals, isRead, sqlSteps, stepNames, withNeeded, type StepName } from './steps.ts';
 
 const targets = ['present', '0.6.0', 'postgres'] as const;
@@ -50,13 +50,6 @@ async function start(target: Target, options: Options, stage: Stage): Promise<Si
 const totalUs = (result: Result | undefined): number => (result ? result.serversUs + result.clientUs : NaN);
 const shareOf = (compared: Compared, name: StepName): number =>
   totalUs(compared.present?.[name]) / totalUs(compared['0.6.0']?.[name]);
-
-function describe({ seconds, serversUs, clientUs, light }: Result): string[] {
-  const cost = light
-    ? `${light.errors} of ${light.calls + light.errors} failed, p99 ${milliseconds(light.p99Ms)}`
-    : `${number(serversUs)} + ${number(clientUs)}`;
-  return [seconds.toFixed(2), cost];
-}
 
 function print(compared: Compared, names: readonly StepName[]): void {
   const sides = Object.entries(compared);

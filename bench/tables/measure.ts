@@ -1,7 +1,7 @@
 /** Runs the steps on one database, and measures their cost or their effect on a light client. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Load } from '../load/client.ts';
-import { say } from '../report/table.ts';
+import { milliseconds, number, say } from '../report/table.ts';
 import { assertVerified, figuresIn, underLoad, type WindowFigures } from '../runner/windows.ts';
 import { epochMs, processorMsOf, processorMsWith } from '../usage.ts';
 import { isRead, type StepName, type Steps } from './steps.ts';
@@ -69,15 +69,23 @@ async function besideLight({ steps }: Side, name: StepName, light: Load): Promis
   return { answer, seconds: (toMs - fromMs) / 1_000, serversUs: NaN, clientUs: NaN, light: { calls, errors, p99Ms } };
 }
 
+export function describe({ seconds, serversUs, clientUs, light }: Result): string[] {
+  const cost = light
+    ? `${light.errors} of ${light.calls + light.errors} failed, p99 ${milliseconds(light.p99Ms)}`
+    : `${number(serversUs)} + ${number(clientUs)}`;
+  return [seconds.toFixed(2), cost];
+}
+
 export async function measure(title: string, side: Side, names: readonly StepName[], rows: number): Promise<Results> {
   const { light } = side;
   const idleShare = light ? 0 : await idleShareOf(side);
   const results: Results = {};
   for (const name of names) {
-    say(`${title}: ${name}`);
-    results[name] = await (light && !isRead(name)
+    const result = await (light && !isRead(name)
       ? besideLight(side, name, light)
       : costOf(side, name, rows, idleShare));
+    say(`${title}: ${name}: ${describe(result).join(' s, ')}`);
+    results[name] = result;
   }
   return results;
 }
