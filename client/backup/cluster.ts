@@ -185,6 +185,11 @@ export class RawCluster {
     return this.hasLevel(levelOfBackupBlocks);
   }
 
+  /** Call it after a read, to get a feature level that covers the data that was read. */
+  async level(): Promise<number> {
+    return Math.max(...(await this.briefStatus()).map(({ level }) => level?.cluster ?? 1));
+  }
+
   async hasLevel(wanted: number): Promise<boolean> {
     const beganMs = this.#router.nowMs();
     for (;;) {

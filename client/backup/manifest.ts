@@ -6,6 +6,7 @@ import { presentRelease } from '../wire/release.ts';
 import type { Key, Version } from '../wire/messages/transaction.ts';
 import { BackupFault, damaged } from './fault.ts';
 import type { Files } from './folder.ts';
+import { guardedFormat, levelOfGuardedBackups } from './level.ts';
 import type { Sums } from './rows.ts';
 
 /** Format 1 has rows in key order. Format 2 has blocks in table order, and needs feature level 3. */
@@ -19,6 +20,8 @@ export const accessName = 'access';
 export interface Manifest {
   readonly format: BackupFormat;
   readonly release: string;
+  /** The feature level of the cluster. Releases before 0.7.0 wrote none. */
+  readonly level?: number;
   readonly id: string;
   readonly cluster: string;
   /** The timeline ID. Versions are comparable only within one timeline. */
@@ -65,15 +68,25 @@ export function textOf(manifest: object): Buffer {
 }
 
 export function writeManifest(folder: Files, manifest: Manifest): Promise<void> {
-  return folder.write(manifest.next === undefined ? manifestName : draftName, textOf(manifest));
+  const isGuarded = (manifest.level ?? 0) >= levelOfGuardedBackups;
+  const stored = isGuarded ? { ...manifest, format: guardedFormat, fileFormat: manifest.format } : manifest;
+  return folder.write(manifest.next === undefined ? manifestName : draftName, textOf(stored));
+}
+
+/** Undoes what `writeManifest` does to a manifest of a guarded level. */
+function unguarded(stored: Manifest): Manifest {
+  const { fileFormat, ...manifest } = stored as Manifest & { fileFormat?: BackupFormat };
+  const isGuarded = (stored.format as number) === guardedFormat && fileFormat !== undefined;
+  return isGuarded ? { ...manifest, format: fileFormat } : stored;
 }
 
 export async function readManifest(folder: Files, name = manifestName): Promise<Manifest | null> {
   const bytes = await folder.read(name);
   if (bytes === null) return null;
-  const manifest = contentOf(bytes);
-  if (manifest === null || !textOf(manifest).equals(bytes))
+  const stored = contentOf(bytes);
+  if (stored === null || !textOf(stored).equals(bytes))
     throw damaged(`${folder.path}/${name} is damaged: its checksum is wrong`);
+  const manifest = unguarded(stored);
   if (backupFormats.includes(manifest.format)) return manifest;
   throw new BackupFault(
     'refused',

@@ -170,6 +170,7 @@ async function begin(
   const draft: Manifest = {
     format,
     release: presentRelease.version,
+    level: await cluster.level(),
     id,
     ...options.labels,
     ...(options.recordsDraft === true && { isRecorded: await recordDraft(cluster, instant.line, id) }),

@@ -61,7 +61,7 @@ function failureOf(error: unknown): Failure {
 function tell({ code, message, advice }: Failure): void {
   if (asJson) return terminal.note(JSON.stringify({ error: { code, message, ...(advice !== undefined && { advice }) } }));
   terminal.note(`dtp: ${message}`);
-  if (advice !== undefined && !message.endsWith(advice)) terminal.note(advice);
+  if (advice !== undefined && !message.includes(advice)) terminal.note(advice);
 }
 
 /** Commander repeats an unknown option with its value, and errors get into logs. */

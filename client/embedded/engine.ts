@@ -24,9 +24,11 @@ export function loadEngine<Exports = Engine>(kind: 'memory' | 'directory' | 'loc
       if (root !== undefined) break;
     }
   }
-  const advice =
-    `Install ${packageName} and its dependencies where the program runs. A bundle does not contain the embedded node. ` +
-    `In Next.js, set serverExternalPackages: ['${packageName}'].`;
+  const isForbidden = (cause as NodeJS.ErrnoException | undefined)?.code === 'ERR_DLOPEN_DISABLED';
+  const advice = isForbidden
+    ? 'Start Node.js without --permission and --no-addons, or connect to a cluster.'
+    : `Install ${packageName} and its dependencies where the program runs. A bundle does not contain the embedded node. ` +
+      `In Next.js, set serverExternalPackages: ['${packageName}'].`;
   const what = kind === 'lock' ? 'lock for backup directories' : 'embedded node';
   const message = `The ${what} cannot be loaded: ${String(cause).split('\n')[0]}. ${advice}`;
   throw new DtpError('not-supported', message, { advice }, { cause });

@@ -273,7 +273,7 @@ export class Commit implements Exchange {
       case Tag.committed: {
         if (this.#router.holdsCommits) return;
         const { version, isLast } = fieldsOf(answer);
-        if (!this.#onlyReads) this.#router.onWritten?.(version);
+        if (!this.#onlyReads) this.#router.onWritten?.();
         return this.#committer.committed(version, isLast, resultsIn(answer));
       }
       case Tag.aborted: {

@@ -41,12 +41,6 @@ export interface Environment {
 
   /** Tells whoever writes the program of what looks like a mistake in it. */
   warn?(message: string): void;
-
-  /** Runs the action if the process exits before it is cancelled. The action can still warn. */
-  atExit?(action: () => void): Timer;
-
-  /** Runs the action whenever the process has nothing else to do, unless the application listens for that too. It can start work. */
-  beforeExit?(action: () => void): Timer;
 }
 
 /** What a program can do, as others have to know. */

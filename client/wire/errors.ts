@@ -31,7 +31,7 @@ export const errorCodes = {
   },
   'tenant-erased': { definite: true, retryable: false, advice: 'Drop this work. Only a restore of the tenant lets it be written again.' },
   'space-outdated': {
-    definite: true, retryable: false, advice: 'Use the current definition of the space; commands take it with --definitions.',
+    definite: true, retryable: false, advice: 'Use the current definition of the space; dtp commands take it with --definitions.',
   },
   'result-unknown': {
     definite: false, retryable: false, advice: 'The operation took effect, so do not repeat it; read the key for its current value.',

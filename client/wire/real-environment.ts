@@ -40,8 +40,6 @@ export function realEnvironment(tls?: TlsDialing, lookup?: DialOptions['lookup']
     defer: runLater,
     scrypt,
     warn,
-    atExit,
-    beforeExit,
   };
   const doors = (isIdle: boolean): Environment => ({
     ...common,
@@ -83,34 +81,14 @@ function stillborn(reason: string): Connection {
   return connection;
 }
 
-/** All actions share one listener, which also runs those that are added meanwhile. */
-function actionsOn(event: 'exit' | 'beforeExit'): (action: () => void) => Timer {
-  const actions = new Set<() => void>();
-  const run = (): void => actions.forEach((action) => action());
-  return (action) => {
-    if (actions.size === 0) process.on(event, run);
-    actions.add(action);
-    return {
-      cancel() {
-        if (actions.delete(action) && actions.size === 0) process.off(event, run);
-      },
-    };
-  };
-}
+/** Warnings that wait for their tick, which `process.exit` would skip. They share one listener. */
+const unemitted = new Set<Error>();
+const emitAtExit = (): void => unemitted.forEach((warning) => process.emit('warning', warning));
 
-const atExit = actionsOn('exit');
-const whenIdle = actionsOn('beforeExit');
-
-/** Further work makes Node.js emit the event again, which would run the application's listeners twice. */
-function beforeExit(action: () => void): Timer {
-  return whenIdle(() => {
-    if (process.listenerCount('beforeExit') <= 1) action();
-  });
-}
-
-/** `process.exit` skips the tick that `process.emitWarning` waits for. */
 function warn(message: string): void {
-  const fallback = atExit(() => process.emit('warning', Object.assign(new Error(message), { name: 'DtpWarning' })));
-  process.nextTick(() => fallback.cancel());
+  const warning = Object.assign(new Error(message), { name: 'DtpWarning' });
+  if (unemitted.size === 0) process.on('exit', emitAtExit);
+  unemitted.add(warning);
+  process.nextTick(() => unemitted.delete(warning) && unemitted.size === 0 && process.off('exit', emitAtExit));
   process.emitWarning(message, 'DtpWarning');
 }

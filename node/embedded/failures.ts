@@ -48,6 +48,11 @@ type Explanation = readonly [reason: Reason, what: string, advice: string];
 
 const notDirectory: Explanation = ['not-a-directory', 'a part of this path is a file', 'Choose another path.'];
 const denied: Explanation = ['permission', 'permission denied', 'Change the permissions, or choose another directory.'];
+const restricted: Explanation = [
+  'permission',
+  'the permission model of Node.js denies an access that the database needs',
+  'Start Node.js without --permission, or connect to a cluster.',
+];
 const damaged: Explanation = ['damaged', 'the database is damaged', restoreAdvice];
 const halted: Explanation = [
   'table-halted',
@@ -73,6 +78,7 @@ const explanations: Readonly<Record<string, Explanation>> = {
   ENOENT: ['not-found', 'a file or directory is missing', 'Check the path and its symbolic links.'],
   EACCES: denied,
   EPERM: denied,
+  ERR_ACCESS_DENIED: restricted,
   EROFS: ['read-only', 'the file system is read-only', 'Mount it for writing, or pass readOnly (--read-only for dtp).'],
   ENOSPC: ['full', 'the disk is full', 'Free some space.'],
   EDQUOT: ['full', 'the disk quota is used up', 'Free some space, or raise the quota.'],

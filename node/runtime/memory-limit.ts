@@ -1,4 +1,5 @@
 /** Fits a node into the memory of its machine or container. */
+import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 
 const MiB = 2 ** 20;
@@ -6,7 +7,24 @@ const MiB = 2 ** 20;
 const usualBytes = 1_024 * MiB;
 const leastBytes = 384 * MiB;
 
-export const memoryLimitBytes = (): number => Math.min(totalmem(), process.constrainedMemory() || Infinity);
+function textOf(file: string): string | undefined {
+  try {
+    return readFileSync(file, 'utf8');
+  } catch {
+    return undefined;
+  }
+}
+
+/** With cgroup v1, Node.js reports the soft limit if that is lower. But a process may exceed it, and is only killed at the hard one. */
+export function memoryLimitBytes(read = textOf): number {
+  const reported = process.constrainedMemory() || Infinity;
+  const group = /^\d+:memory:(.*)$/m.exec(read('/proc/self/cgroup') ?? '')?.[1];
+  // A container has its own group at the root.
+  const folders = group === undefined ? [] : [`/sys/fs/cgroup/memory${group}`, '/sys/fs/cgroup/memory'];
+  const soft = folders.find((folder) => Number(read(`${folder}/memory.soft_limit_in_bytes`)) === reported);
+  const hard = soft === undefined ? reported : Number(read(`${soft}/memory.limit_in_bytes`) ?? reported);
+  return Math.min(totalmem(), hard);
+}
 
 /** The cause and the remedy if a node cannot work within this limit, or null. */
 export function memoryFault(bytes: number): string | null {

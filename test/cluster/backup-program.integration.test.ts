@@ -84,70 +84,10 @@ it('a program that exits just after a write warns if the backup is missing, unti
   expect(await write('process.exit()')).toBe('0');
   await writer.close();
   const warnings = async (end: string) => (await write(end)).match(/DtpWarning: .*? continuous backup/g);
-  expect(await warnings('process.exit()')).toEqual([expect.stringContaining('could not be confirmed')]);
-  for (const end of ['', 'await db.close(); process.exit()'])
+  for (const end of ['', 'process.exit()', 'await db.close(); process.exit()'])
     expect(await warnings(end)).toEqual([expect.stringContaining('are not in')]);
   expect(await runDtp(['backup', '--retire', '--data', data], directory)).toMatchObject({ code: 0 });
   expect(await write('process.exit()')).toBe('0');
   await (await open(data, { backup: { target: path.join(directory, 'series') }, connectTimeoutMs: 60_000 })).close();
   expect(await warnings('process.exit()')).toHaveLength(1);
-});
-
-it('a program without close does not warn beside a running backup, unless it exits before a flush', async () => {
-  const { directory } = await makeCluster({ nodes: 1 });
-  const [data, target] = [path.join(directory, 'embedded'), path.join(directory, 'series')];
-  await (await open(data, { backup: { target }, connectTimeoutMs: 60_000 })).close();
-  const writer = await open(data, { connectTimeoutMs: 60_000 });
-  onTestFinished(() => writer.close());
-  await writer.backup(target, { continuous: true, intervalMs: 30_000 });
-  await writer.flushBackup();
-  const write = (end: string) =>
-    startProgram(data, `const db = await open(directory, patient); await db.add('a', 1); ${end}`).ended;
-  expect(await write('')).toBe('0');
-  expect(await write('await db.flushBackup(); process.exit()')).toBe('0');
-  expect(await write("await db.flushBackup(); await db.add('a', 1); process.exit()")).toMatch(/could not be confirmed/);
-});
-
-it.each([
-  ['running', 0],
-  ['stopped', 1],
-  ['cancelled', 1],
-])('a backup that has waited for the first key and is %s causes %i warnings', async (state, count) => {
-  const { directory } = await makeCluster({ nodes: 1 });
-  const [data, target] = [path.join(directory, 'embedded'), path.join(directory, 'series')];
-  await (await open(data, { backup: { target }, connectTimeoutMs: 60_000 })).close();
-  const [writer, plain] = [
-    await open(data, { connectTimeoutMs: 60_000 }),
-    await open(data, { connectTimeoutMs: 60_000 }),
-  ];
-  onTestFinished(() => writer.close());
-  const cancel = new AbortController();
-  const schedule = await writer.backup(target, { continuous: true, intervalMs: 30_000, signal: cancel.signal });
-  await eventually('the backup has released its lock', async () => {
-    const [{ records }] = await new RawCluster(routerOf(writer), {}).backupStatus();
-    return records.some(({ report }) => report?.awaitsKey);
-  });
-  if (state === 'cancelled') cancel.abort();
-  if (state !== 'running') await schedule.stop();
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
-  await plain.add('a', 1);
-  await plain.close();
-  expect(warn.mock.calls.filter(([text]) => String(text).includes('continuous backup, which'))).toHaveLength(count);
-});
-
-it('close leaves no listener on the process if the first write is acknowledged meanwhile', async () => {
-  const { directory } = await makeCluster({ nodes: 1 });
-  const data = path.join(directory, 'embedded');
-  await (await open(data, { backup: { target: `${data}-series` }, connectTimeoutMs: 60_000 })).close();
-  const program = `
-    const db = await open(directory, patient);
-    await db.backup(directory + '-series', { continuous: true });
-    const listeners = () => process.listenerCount('exit') + process.listenerCount('beforeExit');
-    const [before, closing] = [listeners(), db.close()];
-    await db.add('a', 1);
-    await closing;
-    process.exit(listeners() > before ? 1 : 0);`;
-  // A slow start of the backup prints a warning.
-  expect(await startProgram(data, program).ended).toMatch(/^0( |$)/);
 });

@@ -3,14 +3,14 @@ import { checksumOf } from '../../formats/blocks/hash.ts';
 import { LeafDigest } from '../../formats/blocks/leaves.ts';
 import type { Backup } from '../backup.ts';
 import type { OnProgress } from '../manifest.ts';
-import { rowsToRestore } from '../restore/rows-to-restore.ts';
+import { rowsToRestore, type RowOptions } from '../restore/rows-to-restore.ts';
 import type { Rows } from '../rows.ts';
 import type { Sorter } from '../restore/sorter.ts';
 import type { LoadContent } from './bulk-load.ts';
 import { inTableOrder } from './table-order.ts';
 
 /** A backup in format 1, or of another number of partitions, is sorted first. */
-export function contentOfBackup(backup: Backup, onProgress?: OnProgress, keepsDiscarded = true): LoadContent {
+export function contentOfBackup(backup: Backup, onProgress?: OnProgress, options: RowOptions = {}): LoadContent {
   const { id, time, layout, sums } = backup.manifest;
   const sorting = (done: number): void =>
     onProgress?.({ what: 'sorting the backup', done, total: sums.keys, unit: 'keys' });
@@ -19,8 +19,8 @@ export function contentOfBackup(backup: Backup, onProgress?: OnProgress, keepsDi
     time,
     prepare: async (partitions) =>
       layout?.partitions === partitions
-        ? () => rowsToRestore(backup.storedRows(), keepsDiscarded)
-        : inTableOrder(rowsToRestore(backup.storedRows(), keepsDiscarded), partitions, backup.newSorter(), sorting),
+        ? () => rowsToRestore(backup.storedRows(), options)
+        : inTableOrder(rowsToRestore(backup.storedRows(), options), partitions, backup.newSorter(), sorting),
   };
 }
 

@@ -210,14 +210,10 @@ async function restoreHeld(job: Job, cluster: RawCluster, opening: Opening): Pro
     await pause(target, pollMs);
 }
 
-/** This is right at the very first start, and a disaster after a typing error, so it is never silent. */
 async function startEmpty(job: Job, cluster: RawCluster): Promise<void> {
   await giveUpRestore(cluster);
   await checkRights(job, cluster);
-  const advice = 'If it should have data, stop the program and check backup.target.';
-  const message = `${job.target.path} has no backup, so the database starts empty. ${advice}`;
-  job.onNote(message);
-  cluster.calls.router.environment.warn?.(`open: ${message}`);
+  job.onNote(`${job.target.path} has no backup, so the database starts empty.`);
 }
 
 function restore(job: Job, asDrill: boolean, requireCleanEnd = false): Promise<void> {

@@ -25,7 +25,7 @@ import { partlyLoaded } from '../load/bulk-load.ts';
 import type { OnProgress } from '../manifest.ts';
 import { reconcile, type Comparison, type Tally } from './reconcile.ts';
 import { withoutPause } from './pause.ts';
-import { rowsToRestore, type RowToRestore } from './rows-to-restore.ts';
+import { rowsToRestore, type RowOptions, type RowToRestore } from './rows-to-restore.ts';
 import { allKeys, join, keyOf, noSums, sumsInWords, type Pair, type Row } from '../rows.ts';
 import type { Loaded } from '../stream/runs.ts';
 
@@ -49,11 +49,9 @@ export async function unfinishedRestore(instant: RawSnapshot): Promise<Mark | nu
   return null;
 }
 
-export interface TransactionsOptions {
+export interface TransactionsOptions extends RowOptions {
   readonly stripeKeys?: number;
   readonly hasLedger?: boolean;
-  /** See `rowsToRestore`. By default true. */
-  readonly keepsDiscarded?: boolean;
   readonly onProgress?: OnProgress;
   /** Awaited when all rows are verified and the cluster is still closed. */
   readonly onLoaded?: (loaded: Loaded) => Promise<void>;
@@ -77,7 +75,7 @@ export async function restoreByTransactions(
   backup: Backup,
   options: TransactionsOptions,
 ): Promise<Restored> {
-  const { hasLedger = false, keepsDiscarded = true } = options;
+  const { hasLedger = false } = options;
   const closes = await target.hasLevel(levelOfClosedRestores);
   const cluster = hasLedger || closes ? target.forRestore() : target;
   const mark = await claim(cluster, backup, { hasLedger, closes });
@@ -100,9 +98,7 @@ export async function restoreByTransactions(
       async (now) => ({
         at: now.at,
         expiredMs: cluster.wallMsAt(now.at),
-        ...(await fill(cluster, backup, now, { isOurs: mark !== null, keepsDiscarded }, onProgress).catch(
-          unlessOthers,
-        )),
+        ...(await fill(cluster, backup, now, { ...options, isOurs: mark !== null }, onProgress).catch(unlessOthers)),
       }),
     );
     written += missing - overtaken;
@@ -167,7 +163,7 @@ async function writeStripes(cluster: RawCluster, backup: Backup, options: Transa
     for (let stripe = 0; stripe < stripes; stripe++) {
       const isInStripe = ({ key }: Row): boolean =>
         Math.floor((stripes * xxh32(familyOf(key) ?? key)) / 2 ** 32) === stripe;
-      for await (const batch of rowsToRestore(backup.rows(allKeys, options.onProgress), options.keepsDiscarded ?? true))
+      for await (const batch of rowsToRestore(backup.rows(allKeys, options.onProgress), options))
         yield batch.filter(isInStripe).map((row) => [row, undefined]);
     }
   }
@@ -190,7 +186,7 @@ async function fill(
   cluster: RawCluster,
   backup: Backup,
   now: RawSnapshot,
-  { isOurs, keepsDiscarded }: { isOurs: boolean; keepsDiscarded: boolean },
+  { isOurs, ...options }: RowOptions & { isOurs: boolean },
   onProgress: (keys: number) => void,
 ): Promise<Tally> {
   const sums = noSums();
@@ -207,7 +203,7 @@ async function fill(
       'not-empty',
     );
   };
-  const pairs = withoutPause(join(rowsToRestore(backup.rows(), keepsDiscarded, count), dataOf(now)));
+  const pairs = withoutPause(join(rowsToRestore(backup.rows(), options, count), dataOf(now)));
   const tally = await reconcile(cluster, pairs, {
     now: now.at,
     repairs: ['missing'],

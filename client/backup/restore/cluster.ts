@@ -13,7 +13,8 @@ import { setRestoreGate } from '../load/restore-gate.ts';
 import { momentId } from '../manifest.ts';
 import { restoreByTransactions, type Restored, type TransactionsOptions } from './by-transactions.ts';
 import { isPauseRequested, pauseRestored, requestPause, withdrawPauseRequest } from './pause.ts';
-import { placeOf, planIfClosing, readPlan, writePlan } from './plan.ts';
+import { placeOf, planIfClosing, planLastState, readPlan, writePlan } from './plan.ts';
+import type { RowOptions } from './rows-to-restore.ts';
 import { checkLevelFor, restoreSpaceRecords } from './spaces.ts';
 import type { At } from '../stream/locate.ts';
 import { pickMoment, type Picked, type PickOptions } from '../stream/pick.ts';
@@ -21,7 +22,7 @@ import { drillPrefix, readRecords, recordRestore } from '../stream/records.ts';
 import type { Loaded } from '../stream/runs.ts';
 import type { Target } from '../target.ts';
 
-export interface RestoreOptions extends Omit<TransactionsOptions, 'hasLedger' | 'keepsDiscarded'> {
+export interface RestoreOptions extends Omit<TransactionsOptions, 'hasLedger' | keyof RowOptions> {
   /** Also restore users and roles. */
   readonly access?: boolean | undefined;
   /** The cluster never becomes the owner of a series by itself. */
@@ -94,13 +95,16 @@ export async function restoreCluster(
   await checkLevelFor(cluster, contents.spaceRecords);
   if (options.pauseWork === true) await requestPause(cluster);
   const pauseWork = options.pauseWork === true || (await isPauseRequested(cluster));
-  const onLoaded = async (loaded: Loaded): Promise<void> => {
+  const isLastState = await planLastState(cluster, backup);
+  const onLoaded = async (verified: Loaded): Promise<void> => {
+    const loaded = { ...verified, ...(isLastState && { isLastState }) };
     await restoreSpaceRecords(cluster, contents.spaceRecords);
     await recordOrigin(cluster, backup, { ...options, ...contents, pauseWork, loaded });
   };
   const restored = await restoreRows(cluster, backup, {
     ...options,
     pauseWork,
+    isLastState,
     hasLedger: contents.hasLedger,
     onLoaded,
   });
@@ -151,7 +155,8 @@ async function restoreRows(
   const total = backup.manifest.sums.keys;
   const keepsDiscarded = await cluster.hasLevel(levelOfDiscardedWrites);
   const closes = await cluster.hasLevel(levelOfClosedRestores);
-  const loaded = await bulkLoad(cluster.forRestore(), contentOfBackup(backup, onProgress, keepsDiscarded), {
+  const content = contentOfBackup(backup, onProgress, { ...options, keepsDiscarded });
+  const loaded = await bulkLoad(cluster.forRestore(), content, {
     what: 'restoring',
     restoring: closes ? backup.manifest.time : undefined,
     total,

@@ -13,6 +13,8 @@ export interface RestorePlan {
   /** Both are set once the moment is picked. */
   readonly run?: string | undefined;
   readonly at?: Version | undefined;
+  /** See `Picked.isLastState`. */
+  readonly isLastState?: boolean;
   /** All rows are loaded, and only the ledger is not in force yet. */
   readonly awaitsLedger?: boolean;
 }
@@ -40,4 +42,13 @@ export async function writePlan(cluster: RawCluster, plan: RestorePlan | undefin
 /** Once rows have arrived, the plan that describes them stays. */
 export async function planIfClosing(cluster: RawCluster, plan: RestorePlan | undefined): Promise<void> {
   if ((await loadStateOf(cluster)).phase === 'closing') await writePlan(cluster, plan);
+}
+
+/** The series may go on while a restore is interrupted. Its remaining rows must be marked like those that have arrived. */
+export async function planLastState(cluster: RawCluster, { isLastState = false }: Picked): Promise<boolean> {
+  const plan = await readPlan(cluster);
+  if (plan === undefined) return isLastState;
+  if ((await loadStateOf(cluster)).phase !== 'closing') return plan.isLastState === true;
+  if (isLastState !== (plan.isLastState === true)) await writePlan(cluster, { ...plan, isLastState });
+  return isLastState;
 }

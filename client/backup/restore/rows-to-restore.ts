@@ -5,8 +5,15 @@ import { valueToRecover, valueToRestore } from '../../layers/queue/rows/restored
 import { isHoldKey, isInHoldRange } from '../../wire/placement/hold-range.ts';
 import { isSameValue, type Pair, type Row, type Rows } from '../rows.ts';
 
-export const restoredValue = ({ key, version, value }: Row): Row['value'] =>
-  valueToRestore(key, version, recordToRestore(key, value));
+export const restoredValue = ({ key, version, value }: Row, isLastState = false): Row['value'] =>
+  valueToRestore(key, version, recordToRestore(key, value), isLastState);
+
+export interface RowOptions {
+  /** The cluster's feature level allows discarded rows. By default true. */
+  readonly keepsDiscarded?: boolean;
+  /** See `Picked.isLastState`. */
+  readonly isLastState?: boolean;
+}
 
 export interface RowToRestore extends Row {
   /** The row in the backup, if its value differs. */
@@ -15,11 +22,11 @@ export interface RowToRestore extends Row {
 
 /**
  * The transaction of a hold had not committed at the backup's timestamp, and nothing would decide it. So its locks are omitted, and its
- * writes become discarded rows. `keepsDiscarded`: the cluster's feature level allows those.
+ * writes become discarded rows.
  */
 export async function* rowsToRestore(
   rows: Rows,
-  keepsDiscarded: boolean,
+  { keepsDiscarded = true, isLastState }: RowOptions,
   onOmitted?: (row: Row) => void,
 ): AsyncGenerator<RowToRestore[]> {
   for await (const batch of rows) {
@@ -31,7 +38,7 @@ export async function* rowsToRestore(
     }
     if (kept.length === 0) continue;
     yield kept.map((row) => {
-      const value = restoredValue(row);
+      const value = restoredValue(row, isLastState);
       return value === row.value ? row : { ...row, value, original: row };
     });
   }

@@ -19,8 +19,15 @@ export interface Request {
   readonly range?: string;
   /** `if-match` or `if-none-match`. It is left out for a store that rejects conditions. */
   readonly condition?: Record<string, string> | undefined;
+  /** Ends the repetitions before the timeout. */
+  readonly attemptsMax?: number | undefined;
   /** Awaited just before each attempt. */
   readonly fence?: (() => Promise<void>) | undefined;
+}
+
+interface ListOptions extends Pick<Request, 'attemptsMax'> {
+  readonly isRecursive?: boolean;
+  readonly after?: string;
 }
 
 interface Response extends HttpResponse {
@@ -98,12 +105,13 @@ export class Bucket {
   }
 
   /** With `after`, the store may leave out the names up to that one. */
-  async list(prefix: string, signal: AbortSignal, { isRecursive = false, after = '' } = {}): Promise<Listed[]> {
+  async list(prefix: string, signal: AbortSignal, options: ListOptions = {}): Promise<Listed[]> {
+    const { isRecursive = false, after = '', attemptsMax } = options;
     const listed: Listed[] = [];
     const query: Record<string, string> = { 'list-type': '2', prefix, ...(!isRecursive && { delimiter: '/' }) };
     if (after !== '') query['start-after'] = prefix + after;
     for (;;) {
-      const page = (await this.send('GET', '', { query, signal })).xml?.ListBucketResult ?? {};
+      const page = (await this.send('GET', '', { query, signal, attemptsMax })).xml?.ListBucketResult ?? {};
       for (const { Key, LastModified, Size, ETag: tag } of page.Contents ?? [])
         listed.push({ name: Key.slice(prefix.length), modifiedMs: Date.parse(LastModified), bytes: Number(Size), tag });
       for (const { Prefix } of page.CommonPrefixes ?? [])
@@ -158,7 +166,10 @@ export class Bucket {
       if (typeof outcome !== 'string' && codeOf(outcome) !== '') refusal = { route, outcome };
       if (typeof outcome !== 'string') this.#adapt(outcome, request);
       untilMs = Math.min(untilMs, performance.now() + this.#timeoutMs);
-      if (isTransient ? performance.now() >= untilMs : ++doubts > (doubtfulAttempts - 1) * this.#routes.length) {
+      const isOver = isTransient
+        ? performance.now() >= untilMs
+        : ++doubts > (doubtfulAttempts - 1) * this.#routes.length;
+      if (isOver || attempt + 1 === request.attemptsMax) {
         // The store's own answer says more than the failure of another route.
         const last = refusal === undefined || refusal.route === route ? { route, outcome } : refusal;
         throw this.#fault(last.route, method, name, last.outcome);

@@ -57,7 +57,8 @@ function loadProvider(region: string, proxy: S3Options['proxy']): CredentialSour
       continue;
     }
     const { defaultProvider } = load(providerPackage) as { defaultProvider: (init: object) => CredentialSource };
-    return defaultProvider({ clientConfig: { region, ...proxyingHandler(proxy) } });
+    // A region in `clientConfig` would replace the `sso_region` of a profile.
+    return defaultProvider({ clientConfig: proxyingHandler(proxy), parentClientConfig: { region } });
   }
   throw new TargetFault(
     'denied',

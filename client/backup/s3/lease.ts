@@ -116,6 +116,19 @@ export class Lease {
     while (!this.#isValid) await this.#renew();
   };
 
+  /** Unlike `fence`, it does not join a renewal that is under way, which may be between two attempts of a long outage. */
+  async renewNow(attemptsMax?: number): Promise<void> {
+    const began = this.#now();
+    await this.#put(this.#id as string, attemptsMax).catch((error: Error) => {
+      // MinIO limits the versions of an object. The next lease has a new name.
+      if (error.message.includes('MaxVersionsExceeded')) this.#options.onLost();
+      throw error;
+    });
+    if (!this.#isValid && (await this.#hasSuccessor(attemptsMax))) this.#options.onLost();
+    this.#signal.throwIfAborted();
+    if (began.localMs >= this.#renewed.localMs) this.#renewed = began;
+  }
+
   /** Call it after the signal is aborted. If it fails, the entry expires. */
   async release(): Promise<void> {
     const limit = new AbortController();
@@ -165,24 +178,13 @@ export class Lease {
   }
 
   #renew(): Promise<void> {
-    const renew = async (): Promise<void> => {
-      const began = this.#now();
-      await this.#put(this.#id as string).catch((error: Error) => {
-        // MinIO limits the versions of an object. The next lease has a new name.
-        if (error.message.includes('MaxVersionsExceeded')) this.#options.onLost();
-        throw error;
-      });
-      if (!this.#isValid && (await this.#hasSuccessor())) this.#options.onLost();
-      this.#signal.throwIfAborted();
-      this.#renewed = began;
-    };
-    return (this.#renewing ??= renew().finally(() => (this.#renewing = undefined)));
+    return (this.#renewing ??= this.renewNow().finally(() => (this.#renewing = undefined)));
   }
 
   /** A pause or an outage ends the lease only if another writer has come meanwhile. */
-  async #hasSuccessor(): Promise<boolean> {
-    if ((await this.#others()).some(this.#isLive)) return true;
-    return (await this.#get(holderName)) !== this.#id;
+  async #hasSuccessor(attemptsMax?: number): Promise<boolean> {
+    if ((await this.#others(attemptsMax)).some(this.#isLive)) return true;
+    return (await this.#get(holderName, attemptsMax)) !== this.#id;
   }
 
   #now(): { localMs: number; storeMs: number } {
@@ -196,9 +198,9 @@ export class Lease {
   readonly #isLive = ({ modifiedMs }: Listed): boolean => modifiedMs + this.#options.expiryMs > this.#listedMs;
   #listedMs = 0;
 
-  async #others(): Promise<Listed[]> {
+  async #others(attemptsMax?: number): Promise<Listed[]> {
     const beganMs = this.#localMs;
-    const entries = await this.#bucket.list(this.#prefix, this.#signal);
+    const entries = await this.#bucket.list(this.#prefix, this.#signal, { attemptsMax });
     // An entry must not seem expired only because the listing was slow.
     this.#listedMs = this.#bucket.nowMs() - (this.#localMs - beganMs);
     const others: Listed[] = [];
@@ -215,13 +217,13 @@ export class Lease {
     return others;
   }
 
-  async #get(name: string): Promise<string> {
-    return (await this.#bucket.send('GET', this.#prefix + name, { signal: this.#signal })).body.toString();
+  async #get(name: string, attemptsMax?: number): Promise<string> {
+    return (await this.#bucket.send('GET', this.#prefix + name, { signal: this.#signal, attemptsMax })).body.toString();
   }
 
-  async #put(name: string): Promise<void> {
+  async #put(name: string, attemptsMax?: number): Promise<void> {
     this.#mayArrive ||= name === this.#id;
-    await this.#bucket.send('PUT', this.#prefix + name, { body: this.content(), signal: this.#signal });
+    await this.#bucket.send('PUT', this.#prefix + name, { body: this.content(), signal: this.#signal, attemptsMax });
     this.#mayArrive &&= name !== this.#id;
   }
 

@@ -66,6 +66,7 @@ export interface Tail {
   readonly clock: Header['clock'];
   readonly hasStream: boolean;
   readonly isFinal: boolean;
+  readonly isClosed: boolean;
 }
 
 /** More than the bases that a backup has by default. */
@@ -190,6 +191,7 @@ export class Catalog {
         clock: header.clock,
         hasStream: isRun || last !== null,
         isFinal: heartbeat?.isFinal === true,
+        isClosed: heartbeat?.isClosed === true,
       };
     });
   }

@@ -11,8 +11,11 @@ export interface ClosingOptions {
   readonly closeTimeoutMs?: number | undefined;
   /** Whether a lost file is replaced by a backup. */
   readonly checksFiles: boolean;
-  /** Called before the changes are read for the last time, and after the commits under way have had time to finish. */
-  readonly endWrites?: (() => void) | undefined;
+  /**
+   * Called before the changes are read for the last time, and after the commits under way have had time to finish. Returns whether the
+   * database ends with this backup. A cluster goes on, and so does a database whose backup is only stopped.
+   */
+  readonly endWrites?: (() => boolean) | undefined;
   /** The backup goes on meanwhile, and so these change. */
   readonly monitor: () => Monitor | undefined;
   readonly lastAttempt: () => { readonly error: unknown; readonly atMs: number } | undefined;
@@ -24,8 +27,6 @@ const closeTimeoutMsDefault = 120_000;
 const stalledMsMax = 7_000;
 /** A file shows no progress until it is complete, so a large one gets the time that it needs at this rate. */
 const bytesPerMsMin = 100;
-/** Stands for the processes without a backup among the standbys of a run. It never signs off, so a restore warns. */
-const unprotected = 'no-backup';
 const stopUploadsMs = 2_000;
 const leaseFolders = [backupLease, streamLease].map(({ folder }) => `${folder}/`);
 
@@ -110,13 +111,12 @@ export class Closing {
     monitor.isWriting = false;
     await monitor.report();
     await stream.writer.catchUp();
-    this.#options.endWrites?.();
+    const isClosed = this.#options.endWrites?.() === true;
     // A standby that has left by now has made its last write.
     await monitor.look();
-    const others = monitor.hasUnprotected ? [unprotected] : [];
     await stream.writer.catchUp();
     this.#isStored = !stream.hasGap;
-    await stream.finish([...monitor.standbys, ...others]);
+    await stream.finish({ standbys: monitor.standbys, isClosed });
     this.#isStored = true;
     // Without a volume or a standby, this is the last chance to replace a lost file. The next attempt does that.
     if (this.#options.checksFiles && !monitor.hasStandby) await stream.checkFiles();

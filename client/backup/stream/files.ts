@@ -7,6 +7,7 @@
 import type { Version } from '../../wire/messages/transaction.ts';
 import { BackupFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
+import { guardedFormat } from '../level.ts';
 import type { Row } from '../rows.ts';
 import { bytesOf, putRow, readSealed, rowAt, writeSealed } from '../segments.ts';
 import type { ClockSetting } from '../../wire/uptime.ts';
@@ -43,6 +44,8 @@ export interface Header {
 
 export interface Content extends Header {
   readonly rows: readonly Row[];
+  /** The feature level of the cluster, from `levelOfGuardedBackups` on. */
+  readonly level?: number | undefined;
 }
 
 const padded = (version: Version): string => String(version).padStart(16, '0');
@@ -103,7 +106,8 @@ export class StreamFiles {
   }
 
   async write(segment: Segment, { rows, ...header }: Content): Promise<void> {
-    const all = [{ key: '', version: format, value: Buffer.from(JSON.stringify(header)) }, ...rows];
+    const version = header.level === undefined ? format : guardedFormat;
+    const all = [{ key: '', version, value: Buffer.from(JSON.stringify(header)) }, ...rows];
     const bytes = Buffer.allocUnsafe(all.reduce((sum, row) => sum + bytesOf(row), 0));
     all.reduce((offset, row) => putRow(bytes, offset, row), 0);
     await writeSealed({ folder: segment.chunk, id: this.#id }, nameOf(segment), bytes);
@@ -140,7 +144,7 @@ export class StreamFiles {
   #decode(bytes: Buffer | BackupFault): Content | BackupFault {
     if (bytes instanceof BackupFault) return bytes;
     const header = rowAt(bytes, 0);
-    if (header.version !== format)
+    if (header.version !== format && header.version !== guardedFormat)
       throw new BackupFault('refused', `${this.folder.path} was written by a later release. Install that release.`);
     const rows: Row[] = [];
     for (let at = bytesOf(header); at < bytes.length; at += bytesOf(rows.at(-1) as Row)) rows.push(rowAt(bytes, at));

@@ -4,6 +4,7 @@ import { isTupleKey } from '../../wire/placement/tuple-keys.ts';
 import { dueMsOf } from '../../wire/values/expiry.ts';
 import { Backup, noContents, noteContents, type Contents } from '../backup.ts';
 import { BackupFault } from '../fault.ts';
+import { checkKnownLevel } from '../level.ts';
 import { placed, unplaced } from '../load/table-order.ts';
 import { momentId, type OnProgress } from '../manifest.ts';
 import { restoredValue } from '../restore/rows-to-restore.ts';
@@ -19,9 +20,9 @@ const restoresIn = (legs: readonly Leg[]): Loaded[] => legs.flatMap(({ to }) => 
 
 /** The row as these restores have left it. */
 function afterRestores(row: Row, restores: readonly Loaded[]): Row {
-  for (const { version, expiredMs } of restores) {
+  for (const { version, expiredMs, isLastState } of restores) {
     const isDropped = !isTupleKey(row.key) || (dueMsOf(row.value, row.version) ?? Infinity) <= expiredMs;
-    row = { key: row.key, version, value: isDropped ? null : restoredValue(row) };
+    row = { key: row.key, version, value: isDropped ? null : restoredValue(row, isLastState) };
   }
   return row;
 }
@@ -51,6 +52,7 @@ export class Moment extends Backup {
       let reached = leg.from;
       for await (const [segment, content] of leg.branch.files.readAll(segmentsOf(leg))) {
         if (content instanceof BackupFault) throw content;
+        checkKnownLevel(leg.branch.files.folder.path, content.level);
         const changes: Row[] = [];
         for (const row of content.rows.filter(({ version }) => version <= leg.to.at)) {
           // A run begins with the users as they are, which may be older than the run.

@@ -33,6 +33,8 @@ export const repeatMs = 30_000;
 const holdMsMax = 3_600_000;
 /** A lag that exceeds its limit by this much is an outage. */
 const severeMs = 5_000;
+/** After a pause of this process, the lag includes that pause until the writer has read the changes. It gets this many ticks for that. */
+const wakingTicks = 4;
 
 export class Monitor {
   /** Whether this process has the lock, and has not begun to stop. */
@@ -90,11 +92,6 @@ export class Monitor {
     return this.standbys.length > 0;
   }
 
-  /** A handle without a backup has the directory open, and so may write after this backup has ended. */
-  get hasUnprotected(): boolean {
-    return this.#cluster.calls.router.settings.embedded?.hasUnprotected?.() === true;
-  }
-
   get hasUnstored(): boolean {
     return (this.#unstored?.sinceMs ?? Infinity) < Infinity;
   }
@@ -112,13 +109,18 @@ export class Monitor {
   async run(): Promise<void> {
     const target = this.#target;
     let working: Promise<void> | undefined;
+    let quietTicks = 0;
     while (!target.signal.aborted) {
       // The writer reports it if the database is down.
       working ??= this.#tick()
         .catch(() => {})
         .finally(() => (working = undefined));
-      this.#alert();
+      if (quietTicks > 0) quietTicks--;
+      else this.#alert();
+      const wasCurrent = this.lagMs <= this.#options.lagMsMax;
+      const beganMs = target.nowMs;
       await target.sleep(tickMs);
+      if (wasCurrent && target.nowMs - beganMs > 2 * tickMs) quietTicks = wakingTicks;
     }
     await working;
   }

@@ -3,7 +3,8 @@
  * the permit, also if the store is down. Once a pause has let the permit lapse, it must ask the store first.
  */
 import type { Permit } from '../../wire/messages/survey.ts';
-import type { Lease } from '../s3/lease.ts';
+import { TargetFault } from '../fault.ts';
+import { streamLease, type Lease } from '../s3/lease.ts';
 import type { Target } from '../target.ts';
 
 /** No other machine can take a lease until 12 s after it has become invalid. */
@@ -12,6 +13,8 @@ const extensionMs = 10_000;
 const dueMs = 8_000;
 /** The store counts as unreachable after this much silence, or if its answers have led to nothing within the limit. */
 const askingMs = { silent: 4_000, most: 10_000 } as const;
+/** After a pause, a sound store can fail one attempt on a stale connection, and one with expired credentials. */
+const askingAttempts = 3;
 
 /** The monotonic clock stands still while a machine is suspended, so the time of day counts too. */
 interface Instant {
@@ -53,8 +56,8 @@ export class WritePermit {
     this.extend(permit && Math.min(permit.forMs, permit.untilMs - this.#after(0).wallMs));
   }
 
-  /** For the next report. `onRenewed` is called when a lease that was invalid has been renewed. */
-  next(lease: Lease | undefined, onRenewed: () => void): Permit {
+  /** For the next report. `onAnswer` is called when the store has renewed a lease that was invalid, or has failed. */
+  next(lease: Lease | undefined, onAnswer: () => void): Permit {
     const validMs = lease?.validForMs ?? 0;
     if (-this.#msUntil(this.#lastCall) > extensionMs) this.#askingSinceMs = undefined;
     this.#lastCall = this.#after(0);
@@ -63,10 +66,24 @@ export class WritePermit {
     else if (this.#msUntil(this.#end) > 0 || this.#isUnreachable) this.extend();
     else if (this.#askingSinceMs === undefined) {
       this.#askingSinceMs = this.#target.nowMs;
-      // The stream reports a failure.
-      lease?.fence().then(onRenewed, () => {});
+      void this.#ask(lease).then(onAnswer);
     }
     return { forMs: Math.max(0, Math.floor(this.#msUntil(this.#end))), untilMs: Math.floor(this.#end.wallMs) };
+  }
+
+  /** Without a lease, only a failure decides something here, because the backup is trying to get one by itself. */
+  async #ask(lease: Lease | undefined): Promise<void> {
+    const { remote, signal } = this.#target;
+    const sinceMs = this.#askingSinceMs;
+    try {
+      if (lease !== undefined) await lease.renewNow(askingAttempts);
+      else await remote?.bucket.list(`${remote.prefix}${streamLease.folder}/`, signal, { attemptsMax: askingAttempts });
+    } catch (error) {
+      // A lost lease is `refused`. The stream reports the failures.
+      const isDown = error instanceof TargetFault && error.ending !== 'refused';
+      const isCurrent = sinceMs === this.#askingSinceMs && -this.#msUntil(this.#lastCall) <= extensionMs;
+      if (isDown && isCurrent && !this.isContested) this.extend();
+    }
   }
 
   get #isUnreachable(): boolean {

@@ -2,6 +2,7 @@
 import { Backup, type Contents } from '../backup.ts';
 import { BackupFault, damaged, isDamage, type Wording } from '../fault.ts';
 import type { Folder } from '../folder.ts';
+import { checkKnownLevel } from '../level.ts';
 import type { OnProgress } from '../manifest.ts';
 import { streamLease } from '../s3/lease.ts';
 import { nothingThatOld, pickBackup } from '../series.ts';
@@ -30,8 +31,16 @@ export interface PickOptions {
   readonly onNote?: ((note: string) => void) | undefined;
 }
 
-/** `cut` is its place in the series. `contents` is set if it has been verified, and `warning` if it may not be the wanted state. */
-export type Picked = Backup & { cut?: Cut; contents?: Contents; warning?: string | undefined };
+export interface Picked extends Backup {
+  /** Its place in the series. */
+  cut?: Cut;
+  /** Set if it has been verified. */
+  contents?: Contents;
+  /** Set if it may not be the wanted state. */
+  warning?: string | undefined;
+  /** The database was closed in this state, so none of its work has gone further. */
+  isLastState?: boolean;
+}
 
 const confirmationAdvice =
   'To refuse such a restore, pass --require-confirmed-time, or requireConfirmedTime in a program.';
@@ -40,13 +49,24 @@ const pollMs = 1_000;
 const attemptsMax = 8;
 
 /** Without `at`, the newest moment. */
-export function pickMoment(series: Folder, at?: At, options: PickOptions = {}): Promise<Picked> {
-  return pickWithin(attemptsMax, series, at, options);
+export async function pickMoment(series: Folder, at?: At, options: PickOptions = {}): Promise<Picked> {
+  let catalog = await Catalog.of(series);
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await pickFrom(catalog, at, options);
+    } catch (error) {
+      if (!(error instanceof BackupFault) || attempt === attemptsMax) throw error;
+      // Retention removes the oldest backups first, and may have done so during any of the reads.
+      const oldest = catalog.backups[0];
+      catalog = await Catalog.of(series);
+      if (catalog.backups[0] === oldest) throw error;
+    }
+  }
 }
 
-async function pickWithin(attempts: number, series: Folder, at: At | undefined, options: PickOptions): Promise<Picked> {
+async function pickFrom(catalog: Catalog, at: At | undefined, options: PickOptions): Promise<Picked> {
+  const { series } = catalog;
   const needsConfirmation = at instanceof Date && options.requireConfirmedTime === true;
-  let catalog = await Catalog.of(series);
   if ((await catalog.isEmpty()) && options.run === undefined) {
     const backup = await pickBackup(series, at);
     if (needsConfirmation)
@@ -69,17 +89,16 @@ async function pickWithin(attempts: number, series: Folder, at: At | undefined, 
   const ending = located === null ? undefined : await warningOfEnd(catalog, located);
   if (ending !== undefined && options.requireCleanEnd === true && typeof at !== 'number') throw uncleanEnd(ending);
   const built = located && (await build(catalog, located, options));
-  if (built instanceof Backup) {
+  if (located !== null && built instanceof Backup) {
     const warnings = [ending, doubt && `${doubt} ${confirmationAdvice}`];
-    return Object.assign(built, { warning: warnings.filter(Boolean).join(' ') || undefined });
+    const isLastState = await isLastStateOf(catalog, located);
+    return Object.assign(built, { isLastState, warning: warnings.filter(Boolean).join(' ') || undefined });
   }
-  // The writer may have pruned the base meanwhile.
-  if (built !== null && attempts > 1 && (await Catalog.of(series)).backups[0] !== catalog.backups[0])
-    return pickWithin(attempts - 1, series, at, options);
-  throw await refusal(catalog, at, built);
+  throw await refusal(catalog, at, built as BackupFault | null);
 }
 
 async function checked(backup: Picked, { check, onProgress }: PickOptions): Promise<Picked> {
+  checkKnownLevel(backup.folder.path, backup.manifest.level);
   if (check === undefined) backup.contents = await backup.verify(onProgress);
   else await check(backup);
   return backup;
@@ -122,6 +141,14 @@ async function warningOfEnd(catalog: Catalog, { cut, point }: Located): Promise<
     `The backup in ${catalog.series.path} did not end cleanly: a process on ${branch?.start?.host ?? 'another machine'} ` +
     `was killed, could not store its last changes, or is still running. Writes after ${point.time} may be missing.`
   );
+}
+
+/** A later run or backup means that this database, or a restored one, has gone on. */
+async function isLastStateOf(catalog: Catalog, { cut }: Located): Promise<boolean> {
+  const head = await catalog.head();
+  if (head?.id !== cut.branch) return false;
+  const { isClosed, changed } = await catalog.tail(head);
+  return isClosed && cut.at >= changed && !(await hasMissingStandby(catalog, head.id));
 }
 
 function uncleanEnd(warning: string): BackupFault {

@@ -26,6 +26,8 @@ export interface Loaded {
   readonly version: Version;
   /** Rows that had expired by this time were left out. */
   readonly expiredMs: number;
+  /** See `Picked.isLastState`. */
+  readonly isLastState?: boolean;
 }
 
 export interface Link extends Cut {
@@ -63,6 +65,8 @@ export interface Heartbeat extends Header {
   readonly timeMs: number;
   /** The writer has stopped after storing all changes. */
   readonly isFinal: boolean;
+  /** The writer has stopped because its embedded database was closed. */
+  readonly isClosed?: boolean;
   /** The writer has stopped during an upload. A file that ends after `stored` may have arrived too late for the next owner. */
   readonly isSealed?: boolean;
   /** Until this time of the store, the lock is left to the other processes of the writer's database. */

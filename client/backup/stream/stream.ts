@@ -50,7 +50,7 @@ export class Stream {
   /** Set while a lost file keeps the stored changes from being restored. */
   #gapSinceMs = Infinity;
   #isFinishing = false;
-  #standbysAtEnd: readonly string[] = [];
+  #ending = { standbys: [] as readonly string[], isClosed: false };
   readonly #failing = new Set<() => Promise<void>>();
 
   /** The job's target holds the stream's lock. */
@@ -97,11 +97,12 @@ export class Stream {
   }
 
   /** Resolves when every write that was acknowledged before the call can be restored, and marks the run as ended. */
-  async finish(standbys: readonly string[] = []): Promise<void> {
+  async finish(ending = this.#ending): Promise<void> {
     if (this.hasGap) await this.backUp();
     this.#gapSinceMs = Infinity;
     await this.writer.catchUp();
-    [this.#isFinishing, this.#standbysAtEnd] = [true, standbys];
+    this.#isFinishing = true;
+    this.#ending = ending;
     await this.#options.record();
     // The changes are safe without it.
     await this.#beat().catch(() => {});
@@ -151,7 +152,8 @@ export class Stream {
       return writeHeartbeat(stored, {
         ...this.writer.heartbeat,
         isFinal,
-        ...(this.#standbysAtEnd.length > 0 && { standbys: this.#standbysAtEnd }),
+        ...(this.#ending.standbys.length > 0 && { standbys: this.#ending.standbys }),
+        ...(this.#ending.isClosed && { isClosed: true }),
         ...(this.writer.isStopped && { isSealed: true }),
         ...(this.#options.hasStandby() && { reservedUntilMs }),
       });
@@ -186,7 +188,7 @@ export class Stream {
       async () => {
         const wasIdle = isIdle;
         isIdle = false;
-        if (wasIdle) await this.writer.untilChanged().catch(endIfGone);
+        if (wasIdle) await this.writer.untilChanged().catch(unlessLate).catch(endIfGone);
         await target.sleep(nextAtMs - target.nowMs);
         nextAtMs = target.nowMs + this.#options.intervalMs;
         // During a long interval, the lag must count from the first write and not from the last upload.
@@ -289,3 +291,7 @@ export class StillBlank extends Error {}
 
 const endIfGone = (error: Error): Promise<never> =>
   Promise.reject(hasCode(error, 'history-gone') ? new RunEnded() : error);
+
+/** A watch misses its deadline whenever the process sleeps. If the database is down instead, the next read reports that. */
+const unlessLate = (error: Error): Promise<void> =>
+  hasCode(error, 'deadline-exceeded') ? Promise.resolve() : Promise.reject(error);

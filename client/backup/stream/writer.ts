@@ -9,6 +9,7 @@ import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
 import { BackupFault, TargetFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
+import { levelOfGuardedBackups } from '../level.ts';
 import type { Row } from '../rows.ts';
 import { bytesOf } from '../segments.ts';
 import { inTurns } from '../timing.ts';
@@ -214,16 +215,26 @@ export class StreamWriter {
       ...this.#header,
       ...(newest !== undefined && { newest, ...(isRecorded && { recorded: newest }) }),
     };
+    const level = await this.#guardedLevel();
     const chunk = (this.#chunk ??= { folder: files.newChunk(from, this.#cluster.newId().slice(0, 8)), segments: 0 });
     this.#checkNotStopped();
     this.uploadingBytes = rows.reduce((sum, row) => sum + bytesOf(row), 0);
-    await files.write({ chunk: chunk.folder, from, ...end }, { ...header, rows: [...rows, ...users] });
+    await files.write({ chunk: chunk.folder, from, ...end }, { ...header, level, rows: [...rows, ...users] });
     // After a pause, the file may have arrived too late for the restore of a successor.
     await this.#options.fence?.();
     this.#checkNotStopped();
     this.uploadingBytes = 0;
     [this.#stored, this.#storedTimeMs, this.#fetched, this.#header] = [end.to, end.timeMs, end, header];
     if (++chunk.segments >= (this.#options.chunkSegments ?? chunkSegmentsDefault)) this.endChunk();
+  }
+
+  /** The level can rise during a run. The request is left out while no node supports such a level. */
+  async #guardedLevel(): Promise<number | undefined> {
+    const { members } = this.#cluster.calls.router;
+    const supported = members.flatMap(({ peer }) => peer.session?.peer.level ?? []);
+    if (supported.length > 0 && Math.max(...supported) < levelOfGuardedBackups) return undefined;
+    const level = await this.#cluster.level();
+    return level < levelOfGuardedBackups ? undefined : level;
   }
 
   #checkNotStopped(): void {

@@ -69,7 +69,15 @@ async function get(words: readonly string[], options: GetOptions, terminal: Term
     else terminal.out(`${label}${readable(entry.value, terminal)}`);
     if (entry.expiresAt !== undefined) terminal.note(`${formatKey(key)} expires ${formatDate(entry.expiresAt)}`);
   });
+  if (options.json !== true && entries.every((entry) => entry === undefined)) hintAtTuple(words, terminal);
   return code;
+}
+
+/** Several words look like the parts of one key. */
+function hintAtTuple(words: readonly string[], terminal: Terminal): void {
+  if (words.length < 2 || words.some((word) => parseKey(word) !== word)) return;
+  const tuple = words.map((word) => (/^-?\d+$/.test(word) && String(Number(word)) === word ? Number(word) : word));
+  terminal.note(`Each word is a key of its own. A key of several parts is written as '${formatKey(tuple)}'.`);
 }
 
 async function getInto(file: string, words: readonly string[], options: GetOptions, terminal: Terminal): Promise<number> {

@@ -184,17 +184,16 @@ function gatewayService(deployment: Deployment): object {
 
 function backupContainer(deployment: Deployment): object {
   const { command, variables, secrets } = backupService(deployment);
-  // Compose takes a variable without a value from the shell or from .env.
+  const usesS3 = deployment.settings.backup !== true;
+  // Compose takes a variable without a value from the shell, too.
   const ofS3 = ['ACCESS_KEY_ID', 'SECRET_ACCESS_KEY', 'SESSION_TOKEN', 'REGION', 'ENDPOINT_URL'].map(
     (name) => `AWS_${name}`,
   );
   return {
     ...container(deployment, command.map(escaped)),
     stop_grace_period: `${backupGraceSeconds}s`,
-    environment: [
-      ...Object.entries(variables).map((each) => escaped(each.join('='))),
-      ...(deployment.settings.backup === true ? [] : ofS3),
-    ],
+    environment: [...Object.entries(variables).map((each) => escaped(each.join('='))), ...(usesS3 ? ofS3 : [])],
+    ...(usesS3 && { env_file: [{ path: '.env', required: false }] }),
     ...mounts(
       deployment,
       [clusterFileName, ...secrets].map((name) => [name, name]),

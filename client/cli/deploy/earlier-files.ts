@@ -55,7 +55,7 @@ const laterLines = [
   /^ConfigMap\.|\[members\]|\.env\[DTP_|\.initialDelaySeconds:|\.labels\.dtp-cluster\./,
   /\.(image|user|dtp-cluster|test\[\]|exec\.command\[\]|livenessProbe\.failureThreshold): /,
   /\[node\]\.(command\[\]|readinessProbe\.httpGet\.path): /,
-  /^# With 1, a member|^ENV DTP_REQUIRE_MEMORY=/,
+  /^# With 1, a member|^ENV DTP_REQUIRE_MEMORY=|^# For roles of|^RUN npm install --prefix \/opt /,
 ];
 
 /** Lines that 0.3.0 lacks too. */

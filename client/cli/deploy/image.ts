@@ -18,6 +18,11 @@ export const readyPath = '/readyz?majority';
 const hasEnoughMemory = ({ memory }: Settings): boolean =>
   memory === undefined || memoryFault(bytesOf(memory)) === null;
 
+/** The package only names the providers as an optional peer. Node.js finds them in the parent of its folder. */
+const providersStep = `# For roles of EC2, ECS and EKS.
+RUN npm install --prefix /opt --save-exact --ignore-scripts --no-audit --no-fund @aws-sdk/credential-provider-node@3.973.2
+`;
+
 export const imageFiles = (settings: Settings): GeneratedFile[] => [
   {
     name: 'Dockerfile',
@@ -27,7 +32,7 @@ WORKDIR /opt/dtp-cluster
 COPY --from=${packageContext} package.json ./
 COPY --from=${packageContext} dist/node/image-lock.json ./package-lock.json
 RUN npm pkg delete scripts && npm ci --omit=dev --ignore-scripts --no-audit --no-fund
-COPY --from=${packageContext} dist ./dist
+${typeof settings.backup === 'string' ? providersStep : ''}COPY --from=${packageContext} dist ./dist
 # The dashboard shows sections of the manual, and dtp init reads the alert rules.
 COPY --from=${packageContext} docs ./docs
 RUN chmod -R a+rX dist docs package.json && chmod a+x dist/client/cli/main.js

@@ -82,7 +82,7 @@ export function checkChannel(workflow: Named, channel: string): string {
 }
 
 export function unknownRun({ workflow, id }: RunName): DtpError {
-  const message = `Workflow ${workflow} has no run with the id ${id}, or its result has expired.`;
+  const message = `There is no run ${id} of a workflow named ${workflow}. The name or the id is wrong, or the result has expired.`;
   return new DtpError('invalid-argument', message, { id, run: 'unknown', advice: 'Check the name and the id.' });
 }
 

@@ -168,3 +168,14 @@ it.each([
 ])('%j is refused', async (options, reason) => {
   await expect(generated('kubernetes', options)).rejects.toThrow(reason);
 });
+
+it.each([
+  ['s3://a/b', true],
+  [true, false],
+])('a backup to %s gets the variables in .env and the providers of roles: %s', async (backup, usesS3) => {
+  const { read } = await generated('compose', { backup });
+  const { services } = parse(read('compose.yaml'));
+  expect(services.backup.env_file).toEqual(usesS3 ? [{ path: '.env', required: false }] : undefined);
+  expect(services.n1.env_file).toBeUndefined();
+  expect(read('Dockerfile').includes('@aws-sdk/credential-provider-node')).toBe(usesS3);
+});

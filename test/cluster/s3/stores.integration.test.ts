@@ -1,6 +1,7 @@
 /** Roles, server-side encryption and proxies, against mocks on loopback. */
 import { execFile, execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { hash } from 'node:crypto';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import net from 'node:net';
@@ -96,6 +97,26 @@ it.each([
   }));
   await backUp();
   expect([hasBackup(), asked]).toEqual([true, route]);
+});
+
+it('a command asks for the role of an SSO profile in the region of that profile', async () => {
+  const home = newPath();
+  const startUrl = 'https://portal.invalid/start';
+  mkdirSync(`${home}/.aws/sso/cache`, { recursive: true });
+  const token = { accessToken: 'token', expiresAt: role.Expiration };
+  writeFileSync(`${home}/.aws/sso/cache/${hash('sha1', startUrl)}.json`, JSON.stringify(token));
+  const profile = `[default]\nsso_start_url = ${startUrl}\nsso_account_id = 1\nsso_role_name = backup\n`;
+  const roleCredentials = { accessKeyId: 'ROLE', secretAccessKey: 'secret', sessionToken: 'token', expiration: 4e12 };
+  const { backUp, hasBackup } = await commandWithRole(
+    (_request, response) => response.end(JSON.stringify({ roleCredentials })),
+    (url) => ({ HOME: home, AWS_ENDPOINT_URL_SSO: url }),
+  );
+  // A mock cannot see the region, so an invalid one must show which is used.
+  writeFileSync(`${home}/.aws/config`, `${profile}sso_region = not/valid\n`);
+  await expect(backUp()).rejects.toThrow('not/valid');
+  writeFileSync(`${home}/.aws/config`, `${profile}sso_region = eu-west-1\n`);
+  await backUp();
+  expect(hasBackup()).toBe(true);
 });
 
 it('a command outlasts a metadata service that is silent at first', async () => {

@@ -128,8 +128,42 @@ it.each(['refuses', 'is silent'])('a store that %s delays no write, except the f
   }
   owner.host.process.pause(70_000);
   await world.runFor(70_000);
-  expect(await msOfWrite()).toBeLessThan(5_500);
+  expect(await msOfWrite()).toBeLessThan(how === 'refuses' ? 1_500 : 5_500);
   expect(await msOfWrite()).toBeLessThan(100);
+});
+
+it('an owner that has opened during an outage does not wait for the failing store after a pause', async () => {
+  const { world, store, owner, settle } = await production();
+  await owner.close();
+  store.downFor.add('all');
+  await settle((await owner.boot()).open());
+  await world.runFor(2_000);
+  owner.host.process.pause(70_000);
+  await world.runFor(70_000);
+  await expect(settle(owner.db.set('a', 2, { timeoutMs: 1_500 }))).resolves.toBeDefined();
+});
+
+it.each([5_000, 120_000])('a sleep of %i ms with everything stored is not reported', async (ms) => {
+  const { world, store, owner, settle, values } = await production();
+  await world.runFor(3_000);
+  store.delayMs = () => 100;
+  owner.messages.length = 0;
+  owner.host.process.pause(ms);
+  await world.runFor(ms);
+  await settle(owner.db.set('a', 2));
+  await world.runFor(5_000);
+  expect([owner.messages, await values()]).toEqual([[], [2]]);
+});
+
+it('an owner that sleeps again and again still reports its lag', async () => {
+  const { world, store, owner, settle } = await production();
+  store.delayMs = () => Infinity;
+  await settle(owner.db.set('a', 2));
+  for (let count = 0; count < 10; count++) {
+    owner.host.process.pause(2_000);
+    await world.runFor(2_100);
+  }
+  expect(owner.messages.join()).toContain('s behind');
 });
 
 it('a suspended machine, whose monotonic clock has stood still, asks the store too', async () => {

@@ -10,6 +10,7 @@ import { Database } from '../../../client/database.ts';
 import { withNote, type ClockNote } from '../../../client/formats/clock-notes.ts';
 import { settingsOf } from '../../../client/options.ts';
 import { embeddedUrl } from '../../../client/wire/embedded.ts';
+import { presentRelease } from '../../../client/wire/release.ts';
 import { configFor } from '../../../node/embedded/settings.ts';
 import { Node } from '../../../node/node.ts';
 import { World, type Host } from '../../../node/testing/world/world.ts';
@@ -48,6 +49,8 @@ export class Machine {
   #clockNotes: ClockNote[] = [];
   /** False for the node of a cluster. */
   hasClockFile = true;
+  /** Of its programs, from the next `boot` on. */
+  level: number = presentRelease.level;
   /** The uptime stands still in this time. */
   suspendedMs = 0;
   #ended: AbortController;
@@ -70,6 +73,7 @@ export class Machine {
     Object.assign(runtime, {
       listen: (_url, ...rest) => listen(url, ...rest),
       dial: () => dial(url),
+      release: { ...presentRelease, level: this.level },
       warn: (message) => this.#say(`warning: ${message}`),
       // An idle embedded node ticks rarely too.
       tickAfter: (ms, tick) => runtime.after(Math.max(ms, 400), tick),

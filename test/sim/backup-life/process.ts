@@ -1,5 +1,4 @@
 /** A further process of a machine's application. It uses the machine's node, and lives and dies by itself. */
-import { watchWrites } from '../../../client/backup/calls.ts';
 import { RawCluster } from '../../../client/backup/cluster.ts';
 import { DiskFolder } from '../../../client/backup/disk-folder.ts';
 import { StartUp, type StartUpOptions } from '../../../client/backup/start-up.ts';
@@ -7,16 +6,13 @@ import { Target } from '../../../client/backup/target.ts';
 import { Router } from '../../../client/connection/routing.ts';
 import { Database } from '../../../client/database.ts';
 import { settingsOf } from '../../../client/options.ts';
-import { embeddedUrl, type Attachment } from '../../../client/wire/embedded.ts';
+import { embeddedUrl } from '../../../client/wire/embedded.ts';
 import type { Host } from '../../../node/testing/world/world.ts';
 import type { Machine, Site } from './machine.ts';
 import { startMs } from './store.ts';
 
 /** What the processes of a machine know through file locks: who holds each one. */
 const locksOf = new WeakMap<Machine, Map<string, Process>>();
-
-/** What a handle without a backup learns from the lock that those with one share. */
-type Protection = Pick<Attachment, 'missesBackup'>;
 
 /** A simulated directory has no files of settings, and a real read would bring in real time. Returns the undo. */
 export function useNoSettings(): () => void {
@@ -28,7 +24,6 @@ export function useNoSettings(): () => void {
 export class Process {
   readonly name: string;
   readonly host: Host;
-  readonly warnings: string[] = [];
   db: Database;
   /** Set when `open` has settled. */
   outcome: 'open' | Error | undefined;
@@ -39,17 +34,13 @@ export class Process {
   #startUp: StartUp | undefined;
   #running: Promise<unknown> | undefined;
 
-  static async start(site: Site, machine: Machine, protection?: Protection): Promise<Process> {
+  static async start(site: Site, machine: Machine): Promise<Process> {
     const process = new Process(site, machine);
     const runtime = process.host.boot();
     const dial = runtime.dial.bind(runtime);
-    Object.assign(runtime, {
-      dial: () => dial(`ws://${machine.name}:7101`),
-      warn: (message: string) => process.warnings.push(message),
-    });
-    const embedded = protection && { ...protection, dial: runtime.dial, failure: null, detach: async () => {} };
-    const settings = { ...settingsOf({ nodes: [embeddedUrl] }), ...(embedded && { embedded }) };
-    process.#router = watchWrites(await site.settle(Router.open(settings, runtime)));
+    Object.assign(runtime, { dial: () => dial(`ws://${machine.name}:7101`), warn() {} });
+    const settings = settingsOf({ nodes: [embeddedUrl] });
+    process.#router = await site.settle(Router.open(settings, runtime));
     process.db = new Database(process.#router);
     return process;
   }

@@ -123,3 +123,22 @@ it('a writer counts as dead only if it has left its own directory unlocked', asy
   for (const isEntryGone of [false, true]) await (await lockWriter('dead', 'a', options))(isEntryGone);
   expect(fs.readdirSync(dataDirectory)).toEqual([]);
 });
+
+it.each([
+  [2, 'answered'],
+  [3, 'output'],
+])('a request with three attempts that fails %i times is %s', async (failures, outcome) => {
+  const proxy = await startProxy('http://unused.invalid');
+  onTestFinished(() => proxy.close());
+  proxy.handle = () => (proxy.requests.length > failures ? { status: 200, body: '' } : failure(503, 'SlowDown'));
+  const options = { endpoint: proxy.endpoint, credentials, proxy: false as const };
+  const sending = new Bucket(addressOf('b', options), options, 60_000).send('PUT', 'key', {
+    signal: new AbortController().signal,
+    attemptsMax: 3,
+  });
+  const ending = await sending.then(
+    () => 'answered',
+    (error) => error.ending,
+  );
+  expect([ending, proxy.requests.length]).toEqual([outcome, 3]);
+});

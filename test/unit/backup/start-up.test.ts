@@ -6,13 +6,9 @@ import { createServer } from 'node:http';
 import os from 'node:os';
 import path from 'node:path';
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest';
-import { RawCluster } from '../../../client/backup/cluster.ts';
 import { DiskFolder } from '../../../client/backup/disk-folder.ts';
 import { Catalog } from '../../../client/backup/stream/catalog.ts';
-import { reportLag } from '../../../client/backup/stream/feed.ts';
 import { open, type Database } from '../../../client/index.ts';
-import { routerOf } from '../../../client/router-of.ts';
-import { lockFile } from '../../../node/runtime/file-lock.ts';
 
 const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
 afterAll(() => fs.rmSync(directory, { recursive: true }));
@@ -59,8 +55,11 @@ it('a missing key leaves no directory that awaits a restore', async () => {
 it('a wrong key leaves no database behind, and two handles then share one drill', async () => {
   const [right, wrong] = [1, 2].map(() => ({ key: { value: randomBytes(32) } }));
   const backup = { target: at('encrypted'), onError() {}, onNote: vi.fn() };
+  const warn = vi.spyOn(process, 'emitWarning');
+  onTestFinished(() => warn.mockRestore());
   const first = await opened(':memory:', { backup, encryption: right });
   expect(backup.onNote.mock.calls.join()).toContain('has no backup, so the database starts empty');
+  expect(warn).not.toHaveBeenCalled();
   await first.set('a', 1);
   await first.close();
   await expect(open(at('staging'), { backup, encryption: wrong })).rejects.toMatchObject({ code: 'invalid-argument' });
@@ -95,19 +94,16 @@ it('flushBackup works in a handle without the option, and a restore of a running
   await expect(worker.flushBackup({ timeout: 1 } as never)).rejects.toMatchObject({ code: 'invalid-argument' });
 });
 
-it.each([true, false])(
-  'a restore warns if a handle without the option has outlived the backup: %s',
-  async (outlives) => {
-    const [target, onNote] = [at(`outlived-series-${outlives}`), vi.fn()];
-    const writer = await opened(at(`outlived-${outlives}`), { backup: { target } });
-    const [worker, copy] = [await opened(at(`outlived-${outlives}`)), await opened()];
-    await worker.set('a', 1);
-    if (!outlives) await worker.close();
-    await writer.close();
-    await copy.restore(target, { onNote, drill: true });
-    expect([await copy.get('a'), onNote.mock.calls.join().includes('not end cleanly')]).toEqual([1, outlives]);
-  },
-);
+it('a handle without the option that outlives the backup leaves the end clean', async () => {
+  const target = at('outlived-series');
+  const writer = await opened(at('outlived'), { backup: { target } });
+  const worker = await opened(at('outlived'));
+  await worker.set('a', 1);
+  await writer.close();
+  const copy = await opened();
+  expect(await copy.restore(target, { requireCleanEnd: true })).not.toHaveProperty('warning');
+  expect(await copy.get('a')).toBe(1);
+});
 
 it('a handle without the option warns once if no backup stores its writes', async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
@@ -133,7 +129,7 @@ it('a handle without the option warns once if no backup stores its writes', asyn
         .then(() => write(db)),
     ),
   ).toBe(1);
-  expect(await warningsOf((db) => reportLag(new RawCluster(routerOf(db), {}), null).then(() => write(db)))).toBe(0);
+  expect(await warningsOf((db) => db.backup(backup.target, { continuous: true }).then(() => write(db)))).toBe(0);
 });
 
 it('a handle without the option warns while another handle waits for a series that was taken over', async () => {
@@ -154,34 +150,6 @@ it('a handle without the option warns while another handle waits for a series th
     'cancelled',
     expect.stringContaining('not in its continuous'),
   ]);
-});
-
-it('a handle without the option is marked, even if another process tests its lock while it opens', async () => {
-  const [location, backup] = [at('probed'), { target: at('probed-series') }];
-  const writer = await opened(location, { backup });
-  const file = path.join(location, 'n1/.no-backup.lock');
-  const probe = lockFile(file);
-  await opened(location);
-  probe.release();
-  await vi.waitUntil(() => {
-    const lock = lockFile(file);
-    lock?.release();
-    return lock === null;
-  }, 10_000);
-  await writer.close();
-  await expect((await opened()).restore(backup.target, { requireCleanEnd: true })).rejects.toMatchObject({
-    code: 'backup-refused',
-  });
-});
-
-it('a former owner warns if it passes over a visitor whose directory is still open', async () => {
-  const backup = { target: at('visited-series'), onNote: vi.fn() };
-  const owner = await opened(at('visited'), { backup });
-  await owner.set('a', 1).then(() => owner.close());
-  const visitor = await opened(at('visitor'), { backup });
-  await opened(at('visitor')).then(() => visitor.close());
-  await opened(at('visited'), { backup });
-  expect(backup.onNote.mock.calls.join()).toContain('only its directory has them');
 });
 
 it('a start with a wrong key while the store is down binds nothing, and the directory still awaits its drill', async () => {

@@ -89,7 +89,7 @@ it('stores, orders and deduplicates signals, also across restarts', () =>
       const { channel, value } = await wf.receive(['a', 'b'], { timeoutMs: dayMs });
       return wf.restart([...got, `${channel}${value}`]);
     });
-    await expect(send('a', 0)).rejects.toThrow('has no run with the id r');
+    await expect(send('a', 0)).rejects.toThrow('There is no run r of a workflow named');
     await db.transaction((tx) => tx.signal('w', tx.startWorkflow('w', [], { id: 'r' }), 'b', 1));
     await start(loop, ['again']);
     await expect(db.transaction((tx) => (tx.signal(loop, 'r', 'a', 9), tx.add('n', -1, { min: 0 })))).rejects.toThrow(

@@ -12,7 +12,7 @@ import { Locator } from '../rows/locate.ts';
 import { admit } from '../rows/place.ts';
 import { checkJobId, checkName, checkQueue, limitOf, plainQueue, type QueueName } from '../queue.ts';
 import { retireId } from '../rows/remove.ts';
-import { namesOf, QueueKeys, type Envelope, type QueueLimit, type Settings } from '../rows/rows.ts';
+import { isRestoredJob, namesOf, QueueKeys, type Envelope, type QueueLimit, type Settings } from '../rows/rows.ts';
 import { isInGeneralPause, withGeneralPause, withOwnPause, workFeatures } from '../rows/general-pause.ts';
 import { readStatus, type QueueStatus, type StatusOptions } from './status.ts';
 
@@ -194,7 +194,7 @@ export class Queues {
       if (envelope === undefined) return false;
       tx.delete(key);
       const fresh = Object.fromEntries(Object.entries(envelope).filter(([field]) => !attemptFields.includes(field)));
-      if (envelope.restored !== undefined) fresh['wasRestored'] = true;
+      if (isRestoredJob(envelope)) fresh['wasRestored'] = true;
       if (action === 'retry') await admit(tx, routerOf(this.#db), keys, fresh as Envelope);
       else retireId(tx, keys, envelope);
       return true;

@@ -119,8 +119,6 @@ export function setOrigin(tx: Transaction, cause: Cause, wasRestored = false): v
   causes.set(tx.attempt(), { cause, uses: new Map(), wasRestored });
 }
 
-export const isRestoredJob = ({ restored, wasRestored }: Envelope): boolean => (restored ?? wasRestored) !== undefined;
-
 /** Undefined if the transaction is not that of a job. */
 export const hasRestoredOrigin = (tx: Transaction): boolean | undefined => causes.get(tx.attempt())?.wasRestored;
 

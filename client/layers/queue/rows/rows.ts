@@ -99,8 +99,11 @@ export interface Envelope extends Rounds {
   readonly scheduledFor?: number;
   /** The version of the original commit, if the message has moved since. */
   readonly committed?: number;
-  /** How often the message was restored into a new cluster (perhaps 0), and the version of its commit in the first one. */
-  readonly restored?: readonly [times: number, committed: number];
+  /**
+   * How often the message was restored into a new cluster (perhaps 0), and the version of its commit in the first one. `hasNotRun`: each
+   * of those restores was of the last state of a closed database.
+   */
+  readonly restored?: readonly [times: number, committed: number, hasNotRun?: true];
   /** Restored work has enqueued the message, so the original database may have run this job too. */
   readonly wasRestored?: true;
   readonly failures?: number;
@@ -421,3 +424,7 @@ export function nextLane(router: Router, kind: LaneKind): number {
   const [first, count] = laneKinds[kind];
   return first + (Math.floor(producerOf(router).turn++ / messagesPerLane) % count);
 }
+
+/** Whether the original of a restored database may have run this job. */
+export const isRestoredJob = ({ restored, wasRestored }: Envelope): boolean =>
+  wasRestored === true || (restored !== undefined && restored[2] !== true);

@@ -8,10 +8,10 @@ import type { Transaction } from '../../transaction.ts';
 import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { jobCancelled, leaseLost } from './lease.ts';
-import { causeOfJobs, isRestoredJob, setOrigin } from '../rows/origin.ts';
+import { causeOfJobs, setOrigin } from '../rows/origin.ts';
 import { clusterAnswers, codeOf, metHeldKey } from './outage.ts';
 import { advanceChain, retireId } from '../rows/remove.ts';
-import type { Envelope } from '../rows/rows.ts';
+import { isRestoredJob, type Envelope } from '../rows/rows.ts';
 import { claimedVersion, isSuccessor, startSuccessor } from '../rows/successors.ts';
 
 export type Effects<R> = (tx: Transaction) => R | PromiseLike<R>;

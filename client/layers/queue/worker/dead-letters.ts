@@ -6,9 +6,9 @@ import type { Transaction } from '../../transaction.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { errorText } from '../error-text.ts';
 import { withOrigin } from '../rows/handler-origin.ts';
-import { identityOf, isRestoredJob } from '../rows/origin.ts';
+import { identityOf } from '../rows/origin.ts';
 import { isRefusal, looksLikeOutage, suspicionsAfter } from './outage.ts';
-import { attemptsOf, idOf, timeOf, type AttemptError, type Envelope } from '../rows/rows.ts';
+import { attemptsOf, idOf, isRestoredJob, timeOf, type AttemptError, type Envelope } from '../rows/rows.ts';
 
 export interface DeadLetter {
   /** The id that `enqueue` returned. */

@@ -10,7 +10,7 @@ import type { Consumer } from './consumer.ts';
 import type { Failures, Fault } from './failures.ts';
 import { isCancellation, jobCancelled, leaseLost } from './lease.ts';
 import { keepingScopes, withOrigin } from '../rows/handler-origin.ts';
-import { causeOfJobs, identityOf, isRestoredJob, ownerOf, type Cause, type Start } from '../rows/origin.ts';
+import { causeOfJobs, identityOf, ownerOf, type Cause, type Start } from '../rows/origin.ts';
 import { AttemptRounds } from '../rows/rounds.ts';
 import {
   clusterAnswers,
@@ -24,7 +24,7 @@ import {
 } from './outage.ts';
 import { Progress } from './progress.ts';
 import { decodeMessage, RetryLater, type Queue } from '../queue.ts';
-import { attemptsOf, idOf, timeOf, type Envelope } from '../rows/rows.ts';
+import { attemptsOf, idOf, isRestoredJob, timeOf, type Envelope } from '../rows/rows.ts';
 import { jobChannel, traceJob } from '../tracing.ts';
 
 export interface Job<Message = unknown> {
