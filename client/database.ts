@@ -128,7 +128,8 @@ export class Database extends Administration {
     this.#router = router;
     registerRouter(this, router);
     this.#transactions = {
-      numbers: new Numbers((fn) => this.transaction(fn), () => router.nowMs(), (message) => router.environment.warn?.(message)),
+      numbers: new Numbers((fn) => this.transaction(fn), () => router.nowMs(),
+        (message) => router.environment.warn?.(message, 'DTP_SEQUENCE_WRITTEN')),
       create: (parts) => new Transaction(parts, this),
       repair: (refusal, footprint) => repairAfter(this, refusal, footprint),
     };

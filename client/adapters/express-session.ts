@@ -2,6 +2,7 @@
 import session, { type SessionData } from 'express-session';
 import { Items, type AdapterOptions, type DatabaseSource } from './items.ts';
 import { checkAdapterOptions } from './options.ts';
+import { warnOfError } from '../wire/warnings.ts';
 
 export interface SessionStoreOptions extends AdapterOptions {
   /** How long an unused session is kept if its cookie has no expiry. The default is one day. */
@@ -112,6 +113,6 @@ export class SessionStore extends session.Store {
 function reply<T>(callback: Callback<T> | undefined, work: () => Promise<T>): void {
   new Promise<T>((resolve) => resolve(work())).then(
     (result) => callback?.(null, result),
-    (error: unknown) => (callback === undefined ? process.emitWarning(error as Error) : callback(error)),
+    (error: unknown) => (callback === undefined ? warnOfError(error) : callback(error)),
   );
 }

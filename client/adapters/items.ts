@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { Database, Expiry, KeyPart, Selector } from '../index.ts';
 import { deleting } from './deleting.ts';
+import { emitWarning } from '../wire/warnings.ts';
 
 /** Adapters never close it. */
 export type DatabaseSource = Database | PromiseLike<Database>;
@@ -175,7 +176,7 @@ export class Items {
         } catch (error) {
           const { code, message } = error as { code?: string; message: string };
           if (code === 'closed') return;
-          process.emitWarning(`The watch of ${this.#prefix.join(' ')} has missed changes: ${message}`, 'DtpWarning');
+          emitWarning(`The watch of ${this.#prefix.join(' ')} has missed changes: ${message}`, 'DTP_UNHANDLED_ERROR');
           if (code !== 'history-gone') return;
           watch = open();
         }

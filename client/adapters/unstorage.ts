@@ -3,6 +3,7 @@ import type { Driver, StorageValue } from 'unstorage';
 import { open, type OpenOptions } from '../index.ts';
 import { Items, LazyDatabase, type AdapterOptions, type DatabaseSource } from './items.ts';
 import { checkAdapterOptions } from './options.ts';
+import { emitWarning } from '../wire/warnings.ts';
 
 export interface DriverOptions extends AdapterOptions {
   /** The default time to live, in seconds as everywhere in unstorage. Without it, items do not expire. */
@@ -37,10 +38,10 @@ function missChecker({ base, ignoreBase }: DriverOptions): (isOutside: () => Pro
     // The read itself has succeeded, so a failed check must not reject it.
     if (hasWarned || checksLeft-- <= 0 || !(await isOutside().catch(() => false)) || hasWarned) return;
     hasWarned = true;
-    process.emitWarning(
+    emitWarning(
       `The unstorage driver found nothing under the base ${base}, but matching items exist outside it. ` +
         'If version 0.3.0 stored them, set ignoreBase: true. If they belong to another mount, set ignoreBase: false.',
-      'DtpWarning',
+      'DTP_UNSTORAGE_BASE',
     );
   };
 }

@@ -5,6 +5,7 @@ import { clock } from '../wire/real-clock.ts';
 import { Credentials } from '../wire/tls/credentials.ts';
 import type { TlsDialing } from '../wire/tls/dial.ts';
 import { isPath } from '../wire/tls/pem.ts';
+import { emitWarning } from '../wire/warnings.ts';
 
 /** Certificates and keys are paths of PEM or DER files, or their content. Files are reloaded for new connections. */
 export interface TlsOptions {
@@ -84,7 +85,7 @@ export function dialingBy({ authority, certificate, key, minVersion, allowPlain 
   let readAtMs = clock.monotonicMs();
   let warned: string | null = null;
   const warn = (words: string | null): void => {
-    if (words !== null && words !== warned) process.emitWarning(words, 'DtpWarning');
+    if (words !== null && words !== warned) emitWarning(words, 'DTP_CERTIFICATE');
     warned = words;
   };
   const reread = (): void => {

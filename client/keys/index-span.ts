@@ -20,8 +20,6 @@ export interface IndexSpan {
   readonly unlimited: { readonly from: EncodedKey; readonly to: EncodedKey };
   /** What stays the same when only the values of the bounds move. Undefined without such bounds. */
   readonly scope: string | undefined;
-  /** The name of the type that the range is limited to. */
-  readonly boundType: string | undefined;
   /** `unnamed` is an object such as `{}`, and `unset` one such as `{ end: undefined }`. */
   readonly bounds: 'none' | 'unnamed' | 'unset' | 'set';
   readonly form: LookupForm;
@@ -97,7 +95,6 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[],
     prefix,
     unlimited,
     scope: areEqual || (start ?? after ?? end ?? through) === undefined ? undefined : `${prefix} ${startsWith ?? ''}`,
-    boundType: type?.name,
     bounds: hasBounds ? (values.length > 0 ? 'set' : withoutValue) : 'none',
     form,
     refusal,

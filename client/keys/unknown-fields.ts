@@ -22,11 +22,10 @@ export function withUnknownFields(
   key: Key,
   stored: Uint8Array,
   value: Uint8Array,
-  warn: (text: string) => void,
   alsoUnknown: readonly FieldPath[],
 ): Uint8Array {
   try {
-    const merged = new ReplacedRow(key, stored).mergedWith(value, warn, alsoUnknown);
+    const merged = new ReplacedRow(key, stored).mergedWith(value, alsoUnknown);
     return stamped(key, withExpiryOf(value, withSequenceMarkOf(value, encodeValue(merged))), schemaVersionOf(stored));
   } catch (error) {
     throw withKey(error, key);
@@ -35,10 +34,6 @@ export function withUnknownFields(
 
 export const unclearFieldError = (key: Key, stored: Uint8Array, path: FieldPath): DtpError =>
   new ReplacedRow(key, stored).unclear(path);
-
-const keptFieldWarning = (key: Key, path: FieldPath): string =>
-  `A write of ${inspect(key)} keeps the field ${pathText(path)} of a newer row, because no schema says whether this ` +
-  'program knows that field. To clear a field, set it to undefined.';
 
 const undeclaredAdvice =
   'If another program has added a field, raise the version there. If it was renamed, convert it with a function in a new version. ' +
@@ -68,14 +63,14 @@ class ReplacedRow {
     this.#bytes = bytes;
   }
 
-  mergedWith(bytes: Uint8Array, warn: (text: string) => void, alsoUnknown: readonly FieldPath[]): unknown {
+  mergedWith(bytes: Uint8Array, alsoUnknown: readonly FieldPath[]): unknown {
     const stored = convertedOf(this.#key, this.#bytes);
     const visible = this.#read(decode(this.#bytes));
     if (visible === undefined)
       throw this.#refusal("does not fit this program's schema, so its new fields cannot be told apart");
     // A loose schema shows the program fields that it does not declare, and a blind write lacks them.
     const omitted = droppedFields(visible.value, decode(bytes)).filter((path) => !this.#declares(path));
-    for (const path of omitted) this.#checkOmitted(path, visible.value, warn);
+    for (const path of omitted) this.#checkOmitted(path, visible.value);
     omitted.push(...alsoUnknown.filter((path) => valueAt(visible.value, path) !== undefined));
     return this.#putBack(
       bytes,
@@ -137,12 +132,11 @@ class ReplacedRow {
   }
 
   /** In an object without declared fields, an omitted field may as well be one that the program has deleted. */
-  #checkOmitted(path: FieldPath, visible: unknown, warn: (text: string) => void): void {
+  #checkOmitted(path: FieldPath, visible: unknown): void {
     const parent = path.slice(0, -1);
     const names = (): string[] => Object.keys(valueAt(visible, parent) as object);
-    if (cached(this.#hasDeclaredField, parent, () => names().some((name) => this.#declares([...parent, name])))) return;
-    if (parent.length > 0) throw this.unclear(path);
-    warn(keptFieldWarning(this.#key, path));
+    const hasDeclared = (): boolean => names().some((name) => this.#declares([...parent, name]));
+    if (parent.length > 0 && !cached(this.#hasDeclaredField, parent, hasDeclared)) throw this.unclear(path);
   }
 
   /** For a field that the program sees. An object that does not pass a made-up field through shows only declared ones. */

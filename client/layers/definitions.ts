@@ -115,9 +115,7 @@ export class Definitions {
     const whole = select(all, 1);
     if (!partsAround(whole.range, whole.gap).some((part) => part.from <= from && to <= part.to)) return undefined;
     if (prefix === undefined) return { ...conditions, prefix: all };
-    // The second condition changes nothing, but turns off the client's warning of families. Commands have their own.
-    const typed = space.from(prefix);
-    return { ...(typed.length === 1 && { startsWith: prefix }), ...conditions, prefix: typed };
+    return { ...conditions, prefix: space.from(prefix) };
   }
 }
 

@@ -5,6 +5,7 @@ import { participantError, type Decision, type Participant } from '../layers/joi
 import { PoolWatch } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
+import { emitWarning } from '../wire/warnings.ts';
 import { isMarkedForRollback, joinedMysql, notInThisState, type JoinedMysql } from './mysql/client.ts';
 import { checkFlushes, Semisync } from './mysql/durability.ts';
 import { EngineCheck } from './mysql/engines.ts';
@@ -375,7 +376,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     const problem = `branch ${branch} was rolled back, but its changes of a table without transactions, such as MyISAM, remain.`;
     const advice =
       'A retry repeats them. Correct the data, and convert the table with ALTER TABLE ... ENGINE = InnoDB.';
-    process.emitWarning(`Participant "${this.#name}": ${problem} ${advice}`, 'DtpWarning');
+    emitWarning(`Participant "${this.#name}": ${problem} ${advice}`, 'DTP_BRANCH_AT_RISK');
   }
 
   get #schemaChanges(): SchemaChanges {

@@ -1,5 +1,6 @@
 /** Settings of a server under which it can lose a branch. A strict participant refuses them, and any other warns once. */
 import { participantError } from '../layers/join/participant.ts';
+import { emitWarning } from '../wire/warnings.ts';
 
 export class Risks {
   readonly #participant: string;
@@ -20,6 +21,6 @@ export class Risks {
   warn(code: 'not-supported' | 'unavailable', problem: string, advice: string): void {
     if (this.#warned.has(problem)) return;
     this.#warned.add(problem);
-    process.emitWarning(participantError(code, this.#participant, problem, advice).message, 'DtpWarning');
+    emitWarning(participantError(code, this.#participant, problem, advice).message, 'DTP_PARTICIPANT_SETTINGS');
   }
 }

@@ -22,7 +22,6 @@ import { each as eachOf } from '../wire/messages/flat.ts';
 import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
-import { warnOfFamilies, warnOfLongerFamilies } from './families-warning.ts';
 import { present } from './instant.ts';
 import { count } from './list.ts';
 import { findOtherType } from './other-types.ts';
@@ -119,9 +118,6 @@ export async function deleteAll(
       refuseErasures(rows, everything && familyOf(range.from) === familyOf(range.to) ? familyOf(range.from) : null);
       await inParallel(inSlices(rows, batchKeys), batchesAtOnce, (batch) => inHalves(batch, deleteSome));
     }
-    const check = { timeoutMs: each.timeoutMs, signal: each.signal, wasEmpty: deleted === 0 };
-    await warnOfFamilies(router, selection, check);
-    await warnOfLongerFamilies(router, selection, check);
     return deleted;
   };
   return reportingProgress(deletePages, () => deletionProgress(deleted, uncertain));

@@ -126,16 +126,13 @@ class Coverage {
   /** Resolves to the timestamp of the check. */
   async #checkRows(router: Router, defined: DefinedIndex, moment: Moment, start?: EncodedKey): Promise<number> {
     let [after, at, count, bytes] = [start, Math.max(0, moment.at), 0, 0];
-    let isLarge = false;
     const { space, family } = defined;
     const isOfOption = schemaVersionFor(space).version === 1;
     const firstRows = isOfOption ? sampleRows : undefined;
     const isCompared = ({ key, value }: StoredRow): boolean =>
       !isOfOption || space.validator?.needsMigrate(convertedOf(decodeParts(key), value)) === true;
     for await (const page of scan(router, rowsOfSpace(space, family), {}, { after, moment, firstRows })) {
-      const wasLarge = isLarge;
-      isLarge = count >= checkedRowsMax || bytes >= checkedBytesMax;
-      if (isLarge && !wasLarge && this.needsAllRows) warnOfLongCheck(router, defined);
+      const isLarge = count >= checkedRowsMax || bytes >= checkedBytesMax;
       if (isLarge && !this.needsAllRows) {
         this.isPartial = true;
         break;
@@ -217,11 +214,4 @@ export function mismatchError({ space, index }: DefinedIndex, row: EncodedKey): 
     key,
     advice,
   });
-}
-
-function warnOfLongCheck(router: Router, { index }: DefinedIndex): void {
-  router.environment.warn?.(
-    `Lookups in the ${index.label} wait until all rows are compared with it, because it was built before this version. ` +
-      'To avoid that, run db.migrate(space). If every row keeps its values in the index, list it in keepsIndexes.',
-  );
 }

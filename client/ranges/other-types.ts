@@ -1,6 +1,6 @@
 /**
  * Keys that are in a range only because of their type. Strings sort before numbers, so `{ end: ['log', Date.now()] }` covers every key
- * `['log', '2031-01-01']`. Reads keep the key order and warn; `deleteAll` refuses.
+ * `['log', '2031-01-01']`. Reads keep the key order, but `deleteAll` refuses.
  */
 import type { Router } from '../connection/routing.ts';
 import { inspect } from '../inspect.ts';
@@ -10,7 +10,6 @@ import type { OperationOptions } from '../options.ts';
 import { endOfPart, partCode } from '../wire/placement/families.ts';
 import { isFeatureKey } from '../wire/placement/feature-range.ts';
 import { firstKeyIn } from './point-read.ts';
-import type { RowDecoder } from './rows.ts';
 import type { Selection } from './selector.ts';
 
 /** Keys that begin like the bound, and continue with a part of another type. */
@@ -24,8 +23,6 @@ interface OtherTypes {
 
 /** Programs use these parts on purpose, as "before everything" and "after everything". */
 const sentinels = new Set([new Uint8Array(0), '', -Infinity, Infinity, false, true].map((part) => encodeKey([part])));
-
-const warned = new WeakSet<Router>();
 
 /** The first part is left out, because a range over first parts is meant to cross spaces and families. */
 function otherTypesOf([side, bound]: Selection['bounds'][number], { range }: Selection): OtherTypes[] {
@@ -61,28 +58,6 @@ export async function findOtherType(
     if (key !== undefined) return describe(span, key);
   }
   return undefined;
-}
-
-/** For a count, which sees no rows. Never rejects: the count itself has succeeded. */
-export async function warnOfOtherTypes(router: Router, selection: Selection, options: OperationOptions): Promise<void> {
-  const found = warned.has(router) ? undefined : await findOtherType(router, selection, options).catch(() => undefined);
-  if (found !== undefined) warn(router, found);
-}
-
-export function warningOfOtherTypes(router: Router, selection: Selection, decode: RowDecoder): RowDecoder {
-  const spans = spansOf(selection);
-  if (spans.length === 0) return decode;
-  return (reader) => {
-    const { key } = reader;
-    const span = warned.has(router) ? undefined : spans.find(({ from, to }) => key >= from && key < to);
-    if (span !== undefined) warn(router, describe(span, key));
-    return decode(reader);
-  };
-}
-
-function warn(router: Router, found: string): void {
-  warned.add(router);
-  router.environment.warn?.(`In a selector, ${found}. Give bounds of the same type as the keys.`);
 }
 
 function describe({ bound, at }: OtherTypes, key: EncodedKey): string {

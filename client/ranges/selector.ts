@@ -59,10 +59,6 @@ export interface Selection {
   readonly gap: Gap | null;
   /** The space of the selector's typed keys. All selected rows belong to it. */
   readonly space: SpaceDefinition | undefined;
-  /** The name of the space if the selector is the space itself, which leaves out its families. */
-  readonly spaceWithoutFamilies: string | null;
-  /** The tuple of the family if the selector is only that family, which leaves out families with more parts. */
-  readonly bareFamily: readonly KeyPart[] | null;
   /** The bounds as given, encoded. */
   readonly bounds: readonly (readonly [side: 'lower' | 'upper', key: EncodedKey])[];
   /** If the selector is a lookup, the range is that of its index entries. */
@@ -91,7 +87,7 @@ export function select(selector: Selector, partitions: number, share?: Share): S
     if (lookup.refusal !== undefined) throw lookup.refusal;
     const entries = keyRange(lookup.from, lookup.to, partitions);
     const range = share === undefined ? entries : shareOf(entries, share, partitions);
-    return { range, gap: null, space: undefined, spaceWithoutFamilies: null, bareFamily: null, bounds: [], lookup };
+    return { range, gap: null, space: undefined, bounds: [], lookup };
   }
   const conditions = conditionsOf(selector);
   const { start, end, after, through } = conditions;
@@ -143,15 +139,11 @@ export function select(selector: Selector, partitions: number, share?: Share): S
   const parts = partsAround({ from, to }, gap);
   if (isWhole) [from, to] = [parts[0]?.from ?? to, parts.at(-1)?.to ?? to];
   const range = keyRange(from, to, partitions);
-  const isBare = !isWhole && given.length === 1 && prefix?.length === 1 && prefix[0] === space?.name;
   return {
     range: share === undefined ? range : shareOf(range, share, partitions),
     gap: parts.length === 2 || gap.between !== undefined ? gap : null,
     tenant,
     space,
-    spaceWithoutFamilies: isBare ? (space?.name ?? null) : null,
-    bareFamily:
-      tenant === undefined && given.length === 1 && prefix?.length === 1 && Array.isArray(prefix[0]) ? prefix[0] : null,
     bounds,
   };
 }

@@ -151,6 +151,7 @@ export class Attempt<Tx> {
         const reason = error instanceof Error ? error.message : inspect(error);
         this.#owner.router.environment.warn?.(
           `A hook failed after a transaction's outcome (${outcome.kind}): ${reason}`,
+          'DTP_UNHANDLED_ERROR',
         );
       }
     };

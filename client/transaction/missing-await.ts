@@ -28,6 +28,7 @@ export function warnOfUnusedRead(environment: Environment, key: Key): void {
   warned.add(first);
   environment.warn(
     `The function of a transaction has returned without waiting for ${inspect(key)}: is an await missing?`,
+    'DTP_MISSING_AWAIT',
   );
 }
 
@@ -71,5 +72,6 @@ export function lateWrite(key: Key): DtpError {
 export function warnOfLateCall(environment: Environment): void {
   environment.warn?.(
     'A transaction was used after its function had returned, and that call had no effect: is an await missing?',
+    'DTP_MISSING_AWAIT',
   );
 }

@@ -138,6 +138,7 @@ export class PoolWatch {
     if (!this.#hasWarned)
       scope.environment.warn?.(
         `${message} Run node with --trace-warnings to see where. The participant's option strict refuses this.`,
+        'DTP_POOL_IN_TRANSACTION',
       );
     this.#hasWarned = true;
     return undefined;

@@ -8,6 +8,7 @@
 import type { Channel } from './transport/channel.ts';
 import type { ErrorCode } from './errors.ts';
 import type { Message } from './messages/messages.ts';
+import type { WarningCode } from './warnings.ts';
 
 export interface Environment {
   readonly clock: Clock;
@@ -39,8 +40,8 @@ export interface Environment {
   /** Tests of mixed clusters set the protocol version and feature level that this process supports. It changes nothing else. */
   readonly release?: Release;
 
-  /** Tells whoever writes the program of what looks like a mistake in it. */
-  warn?(message: string): void;
+  /** Emits a process warning. */
+  warn?(message: string, code: WarningCode): void;
 }
 
 /** What a program can do, as others have to know. */

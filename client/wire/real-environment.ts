@@ -16,6 +16,7 @@ import { messageOf } from './message-of.ts';
 import { clock, runLater, startTimer } from './real-clock.ts';
 import type { TlsDialing } from './tls/dial.ts';
 import { WebSocketConnection, type DialOptions } from './transport/websocket-connection.ts';
+import { emitWarning } from './warnings.ts';
 
 /** setTimeout takes a signed 32-bit number and fires at once beyond it; one millisecond is added below. */
 export const timerDelayMsMax = 2 ** 31 - 2;
@@ -39,7 +40,7 @@ export function realEnvironment(tls?: TlsDialing, lookup?: DialOptions['lookup']
     },
     defer: runLater,
     scrypt,
-    warn,
+    warn: emitWarning,
   };
   const doors = (isIdle: boolean): Environment => ({
     ...common,
@@ -79,16 +80,4 @@ function stillborn(reason: string): Connection {
   };
   runLater(() => connection.onClose(reason));
   return connection;
-}
-
-/** Warnings that wait for their tick, which `process.exit` would skip. They share one listener. */
-const unemitted = new Set<Error>();
-const emitAtExit = (): void => unemitted.forEach((warning) => process.emit('warning', warning));
-
-function warn(message: string): void {
-  const warning = Object.assign(new Error(message), { name: 'DtpWarning' });
-  if (unemitted.size === 0) process.on('exit', emitAtExit);
-  unemitted.add(warning);
-  process.nextTick(() => unemitted.delete(warning) && unemitted.size === 0 && process.off('exit', emitAtExit));
-  process.emitWarning(message, 'DtpWarning');
 }

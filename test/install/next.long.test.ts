@@ -31,7 +31,7 @@ describe.each(['turbopack', 'webpack'])('%s', { timeout: 400_000 }, (bundler) =>
     const project = await built(layout, { serverExternalPackages: ['dtp-cluster'] }, application);
     expect(await deploy(project, '.next/standalone', 'server.js')).toEqual({
       body: JSON.stringify(expected),
-      errors: expect.stringContaining('DTP_DATA_IN_BUILD_OUTPUT'),
+      errors: '',
     });
   });
 

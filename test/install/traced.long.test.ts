@@ -25,7 +25,7 @@ it('runs from the output of Nitro, with the layout of pnpm and a configured stor
   expect(existsSync(path.join(project.directory, 'kept'))).toBe(false);
   expect(await deploy(project, '.output', 'server/index.mjs')).toEqual({
     body: JSON.stringify([expected, 1]),
-    errors: expect.stringContaining('DTP_DATA_IN_BUILD_OUTPUT'),
+    errors: '',
   });
 });
 

@@ -40,7 +40,11 @@ it('commits no key after an abandoned wait for the replica, and warns of asynchr
   await pool.query('CREATE TABLE times_out (n int)');
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   await pay();
-  expect(warn).toHaveBeenCalledWith(expect.stringContaining('asynchronous replication'), 'DtpWarning');
+  expect(warn).toHaveBeenCalledWith(
+    expect.stringContaining('asynchronous replication'),
+    'DtpWarning',
+    'DTP_PARTICIPANT_SETTINGS',
+  );
   const strict = mysql(pool, { name: 'stock', strict: true });
   await pool.query('SET GLOBAL sync_binlog = 0');
   await expect(db.transaction((tx) => tx.join(strict))).rejects.toThrow('sync_binlog is 0');

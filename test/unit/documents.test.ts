@@ -7,6 +7,7 @@ import path from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { settingsOf } from '../../client/options.ts';
 import { errorCodes } from '../../client/wire/errors.ts';
+import { warningCodes } from '../../client/wire/warnings.ts';
 import { checkConfig } from '../../node/config.ts';
 import { documents } from '../install/examples.ts';
 import { readSources, root } from '../tidy/sources.ts';
@@ -170,6 +171,21 @@ describe('docs/api-types.md', () => {
 });
 
 describe('docs/errors.md', () => {
+  it('has one line for each code of a warning', () => {
+    const rows = rowsOf('docs/errors.md', /^`DTP_/);
+    expect(rows.map(([code = '']) => code.replaceAll('`', ''))).toEqual(warningCodes);
+  });
+
+  it('misses no warning, because all pass through the functions that take a code', () => {
+    const product = sources.filter((source) => /^(client|node)\//.test(source.path));
+    const emitters = product
+      .filter(({ text }) => /process\.emitWarning|DtpWarning/.test(text))
+      .map((source) => source.path);
+    expect(emitters.sort()).toEqual(['client/wire/warnings.ts', 'node/testing/world/runtime.ts']);
+    const texts = product.filter((source) => source.path !== emitters[0]).map(({ text }) => text);
+    expect(warningCodes.filter((code) => !texts.some((text) => text.includes(`'${code}'`)))).toEqual([]);
+  });
+
   it('states for each error code whether to retry', () => {
     const rows = rowsOf('docs/errors.md', /^`[a-z-]+`/).filter(([, retryable = '']) => /^(yes|no)$/.test(retryable));
     expect(rows.length).toBeGreaterThan(15);

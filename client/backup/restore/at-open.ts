@@ -245,7 +245,8 @@ function restore(job: Job, asDrill: boolean, requireCleanEnd = false): Promise<v
       onNote(`Restored ${keys} keys as of ${picked.manifest.time} from ${target.path}.`);
       if (paused !== undefined) onNote(pauseNote(paused));
       // The source of a drill is usually running.
-      if (picked.warning !== undefined && !isDrill) cluster.calls.router.environment.warn?.(`open: ${picked.warning}`);
+      if (picked.warning !== undefined && !isDrill)
+        cluster.calls.router.environment.warn?.(`open: ${picked.warning}`, 'DTP_RESTORE_UNCERTAIN');
     });
   });
 }

@@ -305,7 +305,7 @@ export class Continuous {
       await checkUnreserved(each.target, standing.catalog, standing.records.positions);
       for (const warning of await warningsAbout(standing.catalog, passed)) {
         each.onNote(warning);
-        cluster.calls.router.environment.warn?.(warning);
+        cluster.calls.router.environment.warn?.(warning, 'DTP_RESTORE_UNCERTAIN');
       }
       [monitor.isWriting, monitor.isReporting, monitor.problem, this.#last] = [true, true, undefined, undefined];
       [monitor.lease, monitor.awaitsKey] = [each.target.lease, false];

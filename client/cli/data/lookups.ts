@@ -130,7 +130,7 @@ async function withTypeOfIndex(db: Database, index: IndexLookup<unknown>, option
   );
   const { lookup: first } = candidates[0] as { lookup: Lookup };
   if (candidates.length === 1) return { selector: first, at: options.at };
-  // A lookup of current data would warn of each bound that has the wrong type.
+  // All candidates are read at one timestamp.
   const whole = db.list(index.range(), { at: options.at, staleMs, limit: 1 });
   await whole.toArray();
   const at = staleMs === undefined ? whole.at : undefined;

@@ -55,8 +55,6 @@ export function selectorOf(options: RangeOptions, word?: string): Range | undefi
     return { prefix: space === undefined ? tenant : spaceIn(tenant, space), ...Object.fromEntries(named) };
   if (space !== undefined) return { prefix: wholeSpaceNamed(parseKey(space) as string), ...Object.fromEntries(named) };
   const range: Range = Object.fromEntries(named);
-  // The second condition changes nothing, but turns off the client's warning of longer families. Commands have their own.
-  if (named.length === 1 && isFamily(range.prefix)) return { prefix: range.prefix, startsWith: range.prefix };
   return named.length === 0 ? undefined : range;
 }
 

@@ -15,10 +15,6 @@ import type { Handle } from '../handle.ts';
 /** By handle: the spaces that were checked before their first write. */
 const checkedSpaces = new WeakMap<Router, WeakMap<SpaceDefinition, Promise<void>>>();
 
-const lackOfRights = (name: string): string =>
-  `The indexes of space ${name} are not built, and this user may not check whether the space is empty. ` +
-  `Lookups fail until a user with rights on both [${name}] and [[${name}]] calls db.reindex(space).`;
-
 /** The indexes of an empty space are complete, so a new application needs no `reindex`. */
 export function markIfEmpty(db: Handle<unknown>, space: SpaceDefinition): Promise<void> {
   const router = routerOf(db);
@@ -30,7 +26,6 @@ export function markIfEmpty(db: Handle<unknown>, space: SpaceDefinition): Promis
     const missing = indexes.filter((_, i) => built[i] === null);
     if (missing.length === 0) return;
     const content = await contentOfSpace(router, rowsOfSpace(space), present, {});
-    if (content === 'forbidden') router.environment.warn?.(lackOfRights(inspect(space.name)));
     if (content !== 'empty') return;
     const markOne = async (tx: Transaction, { stateKey, isUnique }: Index): Promise<void> => {
       // Any other state belongs to a version.

@@ -30,5 +30,6 @@ export async function repairLateWrites(job: Job, since: Version): Promise<void> 
   router.environment.warn?.(
     `A program has written rows of space ${inspect(space.name)} without its indexes during db.reindex. Those rows are indexed now. ` +
       'If the program is still running, give it the definition with the indexes, and call db.reindex(space) again.',
+    'DTP_INDEX_BYPASSED',
   );
 }

@@ -37,7 +37,10 @@ export function hooksAfter(
       try {
         await hook(endings[outcome.kind]);
       } catch (error) {
-        environment.warn?.(`A hook failed after a joined transaction's outcome (${outcome.kind}): ${messageOf(error)}`);
+        environment.warn?.(
+          `A hook failed after a joined transaction's outcome (${outcome.kind}): ${messageOf(error)}`,
+          'DTP_UNHANDLED_ERROR',
+        );
       }
     }
   });

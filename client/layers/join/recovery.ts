@@ -319,6 +319,6 @@ export class Recovery {
   }
 
   #warn(message: string): void {
-    this.#router.environment.warn?.(`Participant "${this.#participant().name}": ${message}`);
+    this.#router.environment.warn?.(`Participant "${this.#participant().name}": ${message}`, 'DTP_BRANCH_AT_RISK');
   }
 }

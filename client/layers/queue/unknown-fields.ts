@@ -57,6 +57,7 @@ export function checkFields(
   router.environment.warn?.(
     `${problemOf(fresh, subject)} Give the definition unknownFields: 'refuse' to wait for a worker that knows the field, ` +
       "or 'drop' if it is not needed.",
+    'DTP_FIELD_DROPPED',
   );
 }
 

@@ -13,7 +13,6 @@ import { readRecord } from '../../schemas/records.ts';
 import { withoutExpiry } from '../../wire/values/expiry.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import { warnUnlessDeclared } from './write-warnings.ts';
-import { writerOf } from './writer.ts';
 
 /** Each probe validates the whole row, so for more fields than this it is cheaper to read the record first. */
 const earlyProbesMax = 10;
@@ -57,8 +56,7 @@ export async function withNewerFields(
     undeclaredFields(space.validator?.declared.shape ?? [], row, decodeValue(withoutExpiry(bytes)));
   const caught = omittedBy(value).filter(({ isChecked }) => isChecked);
   const added = (await addedByOthers(router, space, row, caught)).map(({ path }) => path);
-  const warn = (text: string): void => writerOf(router, space).warnOnce('kept field', text);
-  const merged = withUnknownFields(key, stored, value, warn, added);
+  const merged = withUnknownFields(key, stored, value, added);
   const erased = omittedBy(merged).filter(({ mayPass }) => mayPass);
   const unclear = firstUnproved(space.validator as Validator, row, unattributed(space, row, erased));
   if (unclear !== undefined) throw unclearFieldError(key, stored, unclear);

@@ -2,6 +2,7 @@
 import assert from 'node:assert';
 import type { Timer } from '../../wire/environment.ts';
 import { decodeValue } from '../../wire/values/values.ts';
+import type { WarningCode } from '../../wire/warnings.ts';
 import { Wakeup, type Consumer } from '../queue/worker/consumer.ts';
 import { leaseLost } from '../queue/worker/lease.ts';
 import type { Transaction } from '../transaction.ts';
@@ -38,18 +39,15 @@ const refreshMs = 1_000;
 /** A failed run makes at most this many further attempts at a step whose outcome it does not know. */
 const settlingAttemptsMax = 10;
 
-const skippedCleanupText =
-  'a run has ended while another branch was unfinished, so any wf.cleanup that follows in that branch was skipped. ' +
-  'To run it, use wf.race or set the option stopBranches to true. Set it to false if no such branch needs it.';
 const caughtCancellationText =
   'a cancelled run goes on, because its function caught the cancellation. ' +
   "Set the option cancellation to 'lasting' to undo such runs, or to 'once' if they may continue.";
 
 /** A worker warns once of each topic. */
-export function warn({ definition, warnings }: Host, { router }: Consumer, text: string): void {
+export function warn({ definition, warnings }: Host, { router }: Consumer, text: string, code: WarningCode): void {
   if (warnings.has(text)) return;
   warnings.add(text);
-  router.environment.warn?.(`Workflow ${definition.name}: ${text}`);
+  router.environment.warn?.(`Workflow ${definition.name}: ${text}`, code);
 }
 
 export const isOutside = ({ fn, kind }: Pending): boolean => fn !== undefined && kind !== 'transaction';
@@ -137,7 +135,6 @@ export class Activation {
     // A loop that swallows its cancellation may never end.
     if (outcome === undefined && open.some(isWaitAfterCancel)) this.#warnOfCaughtCancellation();
     if (outcome === undefined || open.length > 0) return this.#execute(open);
-    if (outcome.kind !== 'compensating' && this.#replay.hasBranchesToStop) this.#warnOfSkippedCleanup();
     if (!('error' in outcome) && log.run.cancel !== undefined) this.#warnOfCaughtCancellation();
     if (outcome.kind !== 'failed')
       return (tx, run) => finish(tx, log, this.#host.definition, run, outcome, this.#replay);
@@ -150,13 +147,7 @@ export class Activation {
   #warnOfCaughtCancellation(): void {
     const { cancellation, catchesCancellation } = this.#host.definition;
     if (cancellation !== 'lasting' && catchesCancellation !== true)
-      warn(this.#host, this.#log.consumer, caughtCancellationText);
-  }
-
-  /** Only a rejection would show whether this branch has a cleanup, but it would also run the branch's `catch` blocks. */
-  #warnOfSkippedCleanup(): void {
-    const host = this.#host;
-    if (host.definition.stopBranches === undefined) warn(host, this.#log.consumer, skippedCleanupText);
+      warn(this.#host, this.#log.consumer, caughtCancellationText, 'DTP_CANCELLATION_CAUGHT');
   }
 
   /** Throws `reason` once no step is running. */

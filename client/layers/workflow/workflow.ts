@@ -135,7 +135,7 @@ export interface WorkflowOptions<Input = unknown, Output = Input, Signals = AnyS
   isolateRejections?: boolean | undefined;
   /**
    * When the function ends, the waits and later calls of its other branches reject with `WorkflowCancelled`, so that they can clean up.
-   * By default, such a branch never continues, and the worker warns.
+   * By default, such a branch never continues.
    */
   stopBranches?: boolean | undefined;
 }

@@ -5,6 +5,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { DtpError } from '../../wire/errors.ts';
 import { sameInAllCopies } from '../../wire/same-class.ts';
+import { warnOfError } from '../../wire/warnings.ts';
 
 export type Action = 'try' | 'call' | 'prepare' | 'confirm' | 'cancel' | 'pending';
 
@@ -75,8 +76,6 @@ export type Answer = Awaited<ReturnType<TccService['respond']>>;
 const bodyBytesMax = 256 * 1_024;
 export const failure = (status: number, message: string): Answer => ({ status, body: { message } });
 
-export const warn = (error: unknown): void => process.emitWarning(error instanceof Error ? error : String(error));
-
 /** Rethrows any other error. */
 export function refusalOf(error: unknown): Answer {
   if (!(error instanceof TryRefused)) throw error;
@@ -130,7 +129,7 @@ export function tccService<Tx, Payload = unknown, Result = unknown>(
       cancel: ({ branch }) => finish('cancel', branch),
     },
     (prefix) => store.pending(prefix),
-    (error) => (handlers.onError === undefined ? warn(error) : handlers.onError(error)),
+    (error) => (handlers.onError === undefined ? warnOfError(error) : handlers.onError(error)),
   );
 }
 

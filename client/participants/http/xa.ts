@@ -17,16 +17,8 @@ import { invalid, refuseUnknown } from '../../options.ts';
 import { trackPools, type JoinedPools } from '../../transaction/pool-use.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { limits } from '../../wire/limits.ts';
-import {
-  failure,
-  refusalOf,
-  retentionDays,
-  serviceOf,
-  warn,
-  type Answer,
-  type Request,
-  type TccService,
-} from './service.ts';
+import { emitWarning, warnOfError } from '../../wire/warnings.ts';
+import { failure, refusalOf, retentionDays, serviceOf, type Answer, type Request, type TccService } from './service.ts';
 import type { SqlBranch } from '../sql-branch.ts';
 import type { SqlParticipant } from '../sql-participant.ts';
 
@@ -43,7 +35,7 @@ const defaultTimeoutMs = 10_000;
 /** The caller's cancel or confirm normally arrives within this time after its deadline. */
 const graceMs = 1_000;
 const pruneEveryMs = 60_000;
-const warnings = { warn: (message: string): void => process.emitWarning(message, 'DtpWarning') };
+const warnings = { warn: emitWarning };
 
 /** The prefix hides a branch from the service's own recovery. The time comes first, so that old markers form a range. */
 const localPrefix = 'dtx_';
@@ -67,7 +59,7 @@ export function xaService<Sql, Payload = unknown, Result = unknown>(
     );
   if (typeof handler !== 'function') throw invalid('handler', 'a function', handler);
   refuseUnknown(options, { onError: true }, 'the options of xaService');
-  const { onError = warn } = options;
+  const { onError = warnOfError } = options;
   if (typeof onError !== 'function') throw invalid('onError', 'a function', onError);
   const service = new XaService(
     participant as SqlParticipant<Sql>,

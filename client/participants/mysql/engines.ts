@@ -2,6 +2,7 @@
 import { participantError } from '../../layers/join/participant.ts';
 import type { SqlSettings } from '../sql-participant.ts';
 import type { Rows } from './durability.ts';
+import { emitWarning } from '../../wire/warnings.ts';
 
 const selectTables = (schemas: string): string => `
   SELECT TABLE_SCHEMA, TABLE_NAME, ENGINE FROM information_schema.TABLES
@@ -43,6 +44,6 @@ export class EngineCheck {
     const advice = "Convert them with ALTER TABLE ... ENGINE = InnoDB, or revoke this user's privileges on them.";
     const error = participantError('not-supported', name, problem, advice);
     if (strict) throw error;
-    process.emitWarning(error.message, 'DtpWarning');
+    emitWarning(error.message, 'DTP_PARTICIPANT_SETTINGS');
   }
 }

@@ -6,6 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { participantError } from '../../layers/join/participant.ts';
 import { messageOf } from '../../wire/message-of.ts';
+import { emitWarning } from '../../wire/warnings.ts';
 import type { Risks } from '../risks.ts';
 import type { Rows } from './durability.ts';
 import { tablesWithLeftovers } from './leftovers.ts';
@@ -238,7 +239,7 @@ export class SchemaChanges {
   }
 
   #warn(text: string): void {
-    process.emitWarning(`Participant "${this.#participant}": ${text}`, 'DtpWarning');
+    emitWarning(`Participant "${this.#participant}": ${text}`, 'DTP_BRANCH_AT_RISK');
   }
 
   async #countStarted(): Promise<number> {

@@ -23,6 +23,7 @@ import type { Overlap, WriteOrder } from '../nesting/overtaking-writes.ts';
 import type { HiddenTriggers, OpenWrites, Query } from '../nesting/spare-reads.ts';
 import { isSavepointCommand, isWriting, traitsOf } from '../nesting/statement-traits.ts';
 import { conflictCondition, insertIn, type KeyColumn } from '../nesting/upserts.ts';
+import { emitWarning } from '../../wire/warnings.ts';
 
 export interface MysqlBranch {
   /** The participant's option. */
@@ -327,9 +328,10 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     // By default, this would also stop the programs that have no triggers.
     if (this.#branch.strict) return [...found, ...hiding.map((name): Definition => [name, 'trigger', null])];
     hidesTriggers.add(this.owner);
-    this.warn(
+    emitWarning(
       'MySQL may hide triggers from this user, so a statement beside a nested transaction can use uncommitted rows that they write. ' +
         "Grant the user TRIGGER on each database that it writes to, or set the participant's option strict.",
+      'DTP_PARTICIPANT_SETTINGS',
     );
     return found;
   }
@@ -426,10 +428,6 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
       commit: async (mayRelease) => !mayRelease || connection.query(`RELEASE SAVEPOINT ${savepoint}`).then(() => true),
       rollBack: () => connection.query(`ROLLBACK TO SAVEPOINT ${savepoint}`),
     };
-  }
-
-  warn(message: string): void {
-    process.emitWarning(message, 'DtpWarning');
   }
 
   resultOf(): unknown[] {

@@ -7,6 +7,7 @@ import { IndirectUse, type Definition, type Effect } from './indirect-use.ts';
 import { checkLimitMs, type Query } from './spare-reads.ts';
 import type { Guard } from '../sql-driver.ts';
 import type { Traits } from './statement-traits.ts';
+import { emitWarning } from '../../wire/warnings.ts';
 
 export const hasSnapshot = (level: string | undefined): boolean =>
   level === 'repeatable read' || level === 'serializable';
@@ -24,7 +25,7 @@ const warned = new WeakSet<object>();
 function warnOnce(host: SnapshotHost): void {
   const risk =
     'A nested transaction expects a new snapshot, so it can fail if others change its rows after the first query.';
-  if (!warned.has(host.owner)) host.warn(`${risk} ${advice}`);
+  if (!warned.has(host.owner)) emitWarning(`${risk} ${advice}`, 'DTP_NESTED_SNAPSHOT');
   warned.add(host.owner);
 }
 
@@ -50,7 +51,6 @@ export interface SnapshotHost {
   readonly rows: SnapshotChecks;
   /** What the branches of one participant share. */
   readonly owner: object;
-  warn(message: string): void;
   /** For a server whose writes and locking reads ignore the snapshot: the query as such a read, if it can be one. */
   asCurrentRead?(text: string): string | undefined;
 }

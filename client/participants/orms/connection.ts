@@ -4,6 +4,7 @@
  */
 import { PoolWatch } from '../../transaction/pool-use.ts';
 import { DtpError } from '../../wire/errors.ts';
+import { emitWarning } from '../../wire/warnings.ts';
 import { lenderOf } from '../lender.ts';
 
 /** What `tx.join` returns for PostgreSQL or MySQL. */
@@ -102,7 +103,7 @@ async function compareSessions(sql: JoinedSql, template: Template, select: strin
   const problem = `${orm} (${own}) and the joined connection (${other}) differ in database, search path or local time at noon UTC.`;
   const advice = "Give the participant's pool the same settings.";
   if (lender.isStrict === true) throw lender.refuse(problem, advice);
-  if (!hasWarned) process.emitWarning(`${problem} ${advice}`, 'DtpWarning');
+  if (!hasWarned) emitWarning(`${problem} ${advice}`, 'DTP_PARTICIPANT_SETTINGS');
 }
 
 /** The joined connection refuses both statements, and says what to do instead. */

@@ -148,10 +148,6 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     return JSON.parse(rows[0].definitions as string) as Definition[];
   }
 
-  warn(message: string): void {
-    process.emitWarning(message, 'DtpWarning');
-  }
-
   resultOf(command: string): pg.QueryResult {
     return { command: command.toUpperCase(), rowCount: null, oid: 0, rows: [], fields: [] };
   }

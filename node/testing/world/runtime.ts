@@ -1,6 +1,7 @@
 /** The doors of one simulated process: what `Runtime` (and, for a client, `Environment`) is in a simulation. */
 import type { Cipher } from '../../../client/formats/encryption/cipher.ts';
 import type { Clock, Connection, Release, Timer } from '../../../client/wire/environment.ts';
+import type { WarningCode } from '../../../client/wire/warnings.ts';
 import type { Disk, Listener, Log, NodeEncryption, Runtime } from '../../runtime/runtime.ts';
 import type { SimClock } from './clock.ts';
 import type { Network } from './network.ts';
@@ -85,8 +86,8 @@ export class SimRuntime implements Runtime {
     this.#scheduler.after(0, this.process, action);
   }
 
-  warn(message: string): void {
-    process.emitWarning(message, 'DtpWarning');
+  warn(message: string, code: WarningCode): void {
+    process.emitWarning(message, 'DtpWarning', code);
   }
 
   dial(url: string): Connection {

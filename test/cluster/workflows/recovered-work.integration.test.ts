@@ -47,8 +47,6 @@ async function results(db, id) {
   return both.map(({ status, restored, possibleUndos }) => ({ status, restored, possibleUndos }));
 }
 
-const copyWarnings = ({ nodes }) =>
-  nodes.flatMap(({ lines }) => lines).filter((line) => line.includes('is a file copy'));
 const begin = (tx, id) => [tx.startWorkflow(run, null, { id }), tx.startSaga(order, null, { id })];
 const cancel = (db, id) =>
   db.transaction((tx) => void [tx.cancelWorkflow(run, id), tx.abortSaga(order, id)]).then(() => results(db, id));
@@ -68,20 +66,6 @@ it.each([
   await db.transaction((tx) => begin(tx, 'new'));
   expect(await cancel(db, 'new')).toEqual(Array(2).fill({ status: 'compensated' }));
   await succeed(cluster, 'verify');
-  expect(copyWarnings(cluster)).toEqual([]);
-});
-
-it('a node warns once of a directory that was copied back by hand', async () => {
-  const { cluster, db } = await start(1);
-  await db.transaction((tx) => begin(tx, 'old'));
-  await whileStopped(({ dataDirectory }) => {
-    renameSync(dataDirectory, `${dataDirectory}.old`);
-    cpSync(`${dataDirectory}.old`, dataDirectory, { recursive: true });
-  })(cluster);
-  await eventually('the node warns', () => copyWarnings(cluster).length > 0);
-  await whileStopped(nothing)(cluster);
-  await cluster.stop();
-  expect(copyWarnings(cluster)).toEqual([expect.stringContaining('dtp restore-cluster')]);
 });
 
 it('a job that runs throughout the restore passes the mark on', async () => {

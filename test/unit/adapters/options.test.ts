@@ -17,7 +17,7 @@ const hourMs = 3_600_000;
 const hoursLeft = async (key) => Math.round(((await db.entry(key)).expiresAt - Date.now()) / hourMs) || undefined;
 const call = (store, method, ...args) => promisify(store[method]).call(store, ...args);
 
-it('every adapter warns of an unknown option, and refuses a known one of another type', () => {
+it('every adapter ignores an unknown option, and refuses a known one of another type', () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   const classes = [KeyvStore, SessionStore, RateLimitStore, CheckpointSaver];
   for (const make of [
@@ -25,7 +25,7 @@ it('every adapter warns of an unknown option, and refuses a known one of another
     (options) => driver(db, options),
   ]) {
     make({ prefix: 'p', scanCount: 5, client: undefined });
-    expect(warn.mock.calls.splice(0)).toEqual([[expect.stringMatching(/ignores the option scanCount/), 'DtpWarning']]);
+    expect(warn.mock.calls.splice(0)).toEqual([]);
     expect(() => make({ prefix: {} })).toThrow(/prefix .* must be of type string/);
   }
   warn.mockRestore();
@@ -84,7 +84,9 @@ it('unstorage warns of items that lie outside its base, and finds them with igno
   for (const method of ['getItem', 'hasItem', 'getKeys']) {
     const mounted = mount();
     await Promise.all([mounted[method]('users:ann'), mounted[method]('users:ann')]);
-    expect(warn.mock.calls.splice(0)).toEqual([[expect.stringContaining('ignoreBase: true'), 'DtpWarning']]);
+    expect(warn.mock.calls.splice(0)).toEqual([
+      [expect.stringContaining('ignoreBase: true'), 'DtpWarning', 'DTP_UNSTORAGE_BASE'],
+    ]);
   }
   warn.mockRestore();
 });

@@ -45,7 +45,7 @@ it('names the row for which an index function throws, and what reindex has done 
     expect(await ids(db.list(user.by.mail.range(), { onInvalid }))).toEqual([]);
     expect(onInvalid.mock.lastCall[0]).toMatchObject({ details });
     expect(await db.count(user.by.mail.range())).toBe(0);
-    expect(warn).toHaveBeenCalledWith(expect.stringMatching(/skip a row.*500/));
+    expect(warn).toHaveBeenCalledWith(expect.stringMatching(/skip a row.*500/), 'DTP_ROW_NOT_INDEXED');
     await db.setMany(upTo(100).map((id) => [['user', id], { mail: 'b' }]));
     await expect(db.reindex(user)).rejects.toMatchObject({
       code: 'value-invalid',

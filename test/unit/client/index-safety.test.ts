@@ -31,7 +31,6 @@ describe('an object in place of a value', () => {
   it('does not make first or deleteAll match every row', async () => {
     await run(async ({ db }) => {
       const fresh = define();
-      const warnings = warningsOf(db);
       for (const id of [1, 2]) await db.set(fresh(id), { token: `t${id}`, age: id });
       for (const lookup of [fresh.by.token, fresh.by.token.range]) {
         await expect(db.first(lookup({}))).rejects.toMatchObject(invalid);
@@ -42,9 +41,6 @@ describe('an object in place of a value', () => {
       expect((await db.first(fresh.by.token.equals('t2'))).key).toEqual(['user', 2]);
       expect((await db.first(fresh.by.token.range({ after: 't1' }))).key).toEqual(['user', 2]);
       expect((await db.first(fresh.by.age({ start: undefined }))).key).toEqual(['user', 1]);
-      expect(warnings).toEqual([]);
-      for (const bounds of [{ startsWith: '' }, { start: 't' }]) await db.first(fresh.by.token(bounds));
-      expect(warnings).toEqual([expect.stringMatching(/bounds for the unique index 'token'.*\.equals/)]);
       expect(await db.deleteAll(fresh.by.token.range())).toBe(2);
     });
   });
@@ -69,19 +65,8 @@ describe('a bound of another type', () => {
     });
   });
 
-  it('is named when it makes a lookup find nothing', async () => {
+  it('deletes no keys', async () => {
     await run(async ({ db }) => {
-      const warnings = warningsOf(db);
-      await db.set(user(1), { age: 100n });
-      expect(await db.count(user.by.age.range({ start: 200n }))).toBe(0);
-      expect(warnings).toEqual([]);
-      expect(await db.count(user.by.age.range({ start: 50 }))).toBe(0);
-      expect(warnings).toEqual([expect.stringMatching(/'age'.*type bigint.*bound of type number/)]);
-    });
-  });
-
-  it('deletes no keys, and is reported by reads of keys', async () => {
-    await run(async ({ db, cluster }) => {
       const keys = [
         ['log', '2031-01-01'],
         ['log', 5],
@@ -95,20 +80,6 @@ describe('a bound of another type', () => {
         { startsWith: [['day']], through: [['day', 1]] },
       ];
       for (const selector of mistakes) await expect(db.deleteAll(selector)).rejects.toThrow(/whatever its value/);
-      const reads = [
-        (it) => it.list(old).toArray(),
-        (it) => it.count(old),
-        (it) => it.transaction((tx) => tx.count(old)),
-      ];
-      for (const read of reads) {
-        const other = await cluster.connect();
-        const warnings = warningsOf(other);
-        await other.list({ start: ['log', ''], end: ['log', true] }).toArray();
-        expect(warnings).toEqual([]);
-        await read(other);
-        await read(other);
-        expect(warnings).toEqual([expect.stringMatching(/type number where the key .*2031-01-01.* type string/)]);
-      }
       expect(await db.deleteAll({ start: ['log', 0], end: ['log', 9] })).toBe(1);
       expect(await db.deleteAll(old, { everything: true })).toBe(1);
     });
@@ -137,24 +108,6 @@ it('an entry that does not point into its space finds, deletes and blocks nothin
 
 describe('a write without the definition', () => {
   const older = space('user', { by: { token: (u) => u.token }, unique: ['token'] });
-
-  it.each([
-    ['a plain key', (db) => db.set(['user', 2], { age: 2 })],
-    ['an older definition', (db) => db.set(older.family('eu')(2), { age: 2 })],
-    ['a changed value', (db) => db.transaction((tx) => tx.set(['user', 1], { age: 2 }))],
-  ])('is noticed by the lookups of another handle: %s', async (_, write) => {
-    await run(async ({ db, cluster, sleep }) => {
-      const warnings = warningsOf(db);
-      for (let id = 100; id < 130; id++) await db.set(user(id), { age: 1 }, id % 2 ? {} : { expireInMs: id });
-      await db.set(user(1), { age: 1 });
-      for (let i = 0; i < 5; i++) await db.count(user.by.age.equals(2)).then(() => sleep(50));
-      expect(warnings).toEqual([]);
-      await write(await cluster.connect());
-      await sleep(1_000);
-      for (let i = 0; i < 2; i++) expect(await db.count(user.by.age.equals(2))).toBe(0);
-      expect(warnings).toEqual([expect.stringMatching(/index 'age' of space 'user' miss the row .*db\.reindex/)]);
-    });
-  });
 
   it.each([
     ['set', (db) => db.set(['user', 2], {})],
@@ -207,14 +160,12 @@ it('the result of an operation prints its value', async () => {
   });
 });
 
-it('warns once if a missing permission keeps the first write from building the indexes', async () => {
+it('lookups are refused if a missing permission keeps the first write from building the indexes', async () => {
   const prefixes = [['user'], featurePrefix('index', 'user')];
   await run(
     async ({ cluster }) => {
       const db = await cluster.connect({ user: 'app' });
-      const warnings = warningsOf(db);
       for (const id of [1, 2]) await db.set(user(id), { age: id });
-      expect(warnings).toEqual([expect.stringContaining("rights on both ['user'] and [['user']]")]);
       await expect(db.count(user.by.age.equals(1))).rejects.toThrow('db.reindex(space) builds it');
     },
     { roles: { app: { read: prefixes, write: prefixes } }, users: { app: ['app'] } },

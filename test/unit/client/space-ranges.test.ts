@@ -82,38 +82,15 @@ describe('a selector with typed keys', () => {
   });
 });
 
-describe('a space as a selector', () => {
-  it('selects the plain keys, and warns once if there are families', async () => {
-    await everywhere({ nodes: 1 }, async ({ db }) => {
-      const warn = vi.spyOn(routerOf(db).environment, 'warn').mockImplementation(() => {});
-      expect(await db.count(order)).toBe(0);
-      await db.set(bob(1), 0);
-      expect([await db.count(order.all), await db.count(['order'])]).toEqual([1, 0]);
-      expect(warn).not.toHaveBeenCalled();
-      expect([await db.count(order), await db.count(order)]).toEqual([0, 0]);
-      expect(warn.mock.calls).toEqual([[expect.stringMatching(/'order' has keys in families.*space\.all/)]]);
-    });
-  });
-});
-
-describe('a family as a selector', () => {
-  const comment = space('comment');
-  it.each([
-    ['count', (db, selector) => db.count(selector)],
-    ['deleteAll', (db, selector) => db.deleteAll(selector)],
-    ['list', async (db, selector) => (await db.list(selector).toArray()).length],
-  ])('warns once if %s leaves out families with more parts', async (_name, call) => {
-    await simulate({ nodes: 1 }, async ({ db, sleep }) => {
-      const warn = vi.spyOn(routerOf(db).environment, 'warn').mockImplementation(() => {});
-      await db.set(comment.family('acme', 1)(1), 'Hello');
-      expect(await call(db, comment.family('acm'))).toBe(0);
-      await sleep(61_000);
-      expect(warn).not.toHaveBeenCalled();
-      expect([await call(db, comment.family('acme')), await call(db, [['comment', 'acme']])]).toEqual([0, 0]);
-      await sleep(1_000);
-      expect(warn.mock.calls).toEqual([[expect.stringContaining("{ startsWith: [ [ 'comment', 'acme' ] ] }")]]);
-      expect(await call(db, { startsWith: comment.family('acme') })).toBe(1);
-    });
+it('a space selects its plain keys, and a family leaves out longer families, without a warning', async () => {
+  await simulate({ nodes: 1 }, async ({ db }) => {
+    const warn = vi.spyOn(routerOf(db).environment, 'warn');
+    await db.set(order.family('acme', 1)(1), 0);
+    expect([await db.count(order), await db.count(order.all)]).toEqual([0, 1]);
+    expect([await db.count(order.family('acme')), await db.count({ startsWith: order.family('acme') })]).toEqual([
+      0, 1,
+    ]);
+    expect(warn).not.toHaveBeenCalled();
   });
 });
 
@@ -160,6 +137,8 @@ it('a key that has travelled in a message warns that it skips the indexes, on a 
     const worker = other.work(moves, (job) => job.done((tx) => tx.set(job.message, { city: 'Rome' })));
     await worker.idle();
     await Promise.all([worker.stop(), sleep(100)]);
-    expect(warn.mock.calls).toEqual([[expect.stringMatching(/without the index 'city'.*space\.from/)]]);
+    expect(warn.mock.calls).toEqual([
+      [expect.stringMatching(/without the index 'city'.*space\.from/), 'DTP_INDEX_BYPASSED'],
+    ]);
   });
 });

@@ -226,7 +226,9 @@ describe('a client', () => {
     write(await ours.of(user('ann')));
     vi.spyOn(clock, 'monotonicMs').mockReturnValue(performance.now() + 1_000);
     expect(dialing.context()).not.toBe(before);
-    expect(warn.mock.calls).toEqual([[expect.stringMatching(/user ann .* expires within 3 days/), 'DtpWarning']]);
+    expect(warn.mock.calls).toEqual([
+      [expect.stringMatching(/user ann .* expires within 3 days/), 'DtpWarning', 'DTP_CERTIFICATE'],
+    ]);
   });
 
   const bare = other.key.split('\n').slice(1, -2).join('');

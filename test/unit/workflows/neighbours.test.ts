@@ -61,15 +61,6 @@ it('survives the rejections of a run, but hides no other rejection', () => {
   expect(ended.stderr).not.toContain('Warning');
 });
 
-it.each(['process.exit(1)', 'throw error'])('names isolateRejections when a listener ends the process by %s', (end) => {
-  const program = `
-    import { inRun } from './dist/client/layers/workflow/scope.js';
-    process.on('unhandledRejection', (error) => { ${end}; });
-    inRun({ onUnhandled() {} }, () => void Promise.reject(new Error('no')));`;
-  const ended = spawnSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' });
-  expect(ended).toMatchObject({ status: 1, stderr: expect.stringContaining('isolateRejections: true') });
-});
-
 it('does not wrap process.emit again when another copy of the package has wrapped it', () =>
   withRun(async ({ launch, start, result }) => {
     await launch(workflow('w', () => 1));

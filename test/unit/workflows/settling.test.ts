@@ -85,16 +85,11 @@ const races = {
   loser: (wf) => Promise.race([lasts(wf).finally(release(wf)), wf.sleep('limit', 10)]),
 };
 
-it.each([
-  ['helper', undefined, 1],
-  ['helper', false, 0],
-  ['helper', true, 0],
-  ['loser', undefined, 1],
-])('with cleanup in a %s and stopBranches: %s, gives %i warnings about a lost race', (race, stopBranches, count) =>
+it.each(['helper', 'loser'])('a lost race with cleanup in a %s gives no warning', (race) =>
   withRun(async ({ db, launch, result }) => {
     const warnings = warningsOf(db);
-    await launch(workflow('w', races[race], { stopBranches }));
-    expect([await result(), warnings.length]).toEqual([completed(), count]);
+    await launch(workflow('w', races[race]));
+    expect([await result(), warnings]).toEqual([completed(), []]);
   }),
 );
 

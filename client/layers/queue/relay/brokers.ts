@@ -96,6 +96,7 @@ function natsIds(idSuffix: boolean | undefined): (message: RelayedMessage, signa
         signal,
         'jetStream appends a colon and a unique suffix to a chosen id in Nats-Msg-Id. ' +
           'Pass idSuffix: false if consumers take the whole header as the id, or true to hide this warning.',
+        'DTP_NATS_ID_SUFFIX',
       );
     mustWarn = false;
     return [id, deduplicationId].map(encodeURIComponent).join(':');

@@ -6,6 +6,7 @@ import type { Key } from '../../../keys/keys.ts';
 import { checkRange, invalid, refuseUnknown, type OperationOptions } from '../../../options.ts';
 import type { Row } from '../../../ranges/rows.ts';
 import { DtpError } from '../../../wire/errors.ts';
+import type { WarningCode } from '../../../wire/warnings.ts';
 import type { Handle } from '../../handle.ts';
 import type { Transaction } from '../../transaction.ts';
 import type { ClusterClock } from '../clock.ts';
@@ -93,8 +94,8 @@ export function blame(error: unknown, id: string): unknown {
 const relays = new WeakMap<AbortSignal, Consumer>();
 
 /** Lets an adapter issue a warning through the relay that has called it with this signal. */
-export function warnThrough(signal: AbortSignal, text: string): void {
-  relays.get(signal)?.router.environment.warn?.(text);
+export function warnThrough(signal: AbortSignal, text: string, code: WarningCode): void {
+  relays.get(signal)?.router.environment.warn?.(text, code);
 }
 
 const isPausedIn = async (tx: Transaction, { keys }: Consumer): Promise<boolean> =>

@@ -68,11 +68,12 @@ export interface Worker {
 
 const warned = new WeakMap<Worker, Set<string>>();
 
+/** For work whose idempotency keys can change or repeat. */
 export function warnOnce(worker: Worker, text: string, topic = text): void {
   const topics = warned.get(worker) ?? new Set();
   if (topics.has(topic)) return;
   warned.set(worker, topics.add(topic));
-  worker.router.environment.warn?.(text);
+  worker.router.environment.warn?.(text, 'DTP_UNSTABLE_KEYS');
 }
 
 function warn(worker: Worker, { feature, name }: Start, remedy: string): void {

@@ -28,13 +28,10 @@ interface OverflowRow {
 
 /** Keeps a job's row small. Each further id has an `OverflowRow`, which must not expire, because its id would get an old key again. */
 const idsMax = 200;
-/** A job can poll for ever, so its user must learn that the rows add up. */
-const manyRows = 100_000;
 const rowsPerTransaction = 500;
 /** A receipt can have 500 uses. */
 const doubtsPerTransaction = 100;
 
-const manyRowsText = `has used over ${manyRows} ids, and keeps a row for each until it ends. Poll with a schedule instead.`;
 const unknownStartText =
   'has thrown RetryLater after a start with an unknown outcome, whose transaction was too full for a node of 0.5.0 to record it. ' +
   'That start can get other idempotency keys after a restore. Upgrade all nodes.';
@@ -150,7 +147,6 @@ export class AttemptRounds {
     tx.attempt().afterOutcome(async ({ kind }) => {
       if (kind !== 'committed') return;
       if (receipts.some(({ value }) => value.isUnconfirmed)) this.#warn(unknownStartText);
-      if (allRounds.some((name) => (after.idRounds?.[name]?.overflow ?? 0) > manyRows)) this.#warn(manyRowsText);
       await this.#delete(receipts).catch(() => {});
     });
     return after;

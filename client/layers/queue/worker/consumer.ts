@@ -153,7 +153,10 @@ export class Consumer {
     const { feature, name } = this.keys;
     const failed = feature === 'queue' ? `Job ${jobId} of ${name}` : `An attempt of ${jobId} in ${feature} ${name}`;
     const subject = jobId === undefined ? `Queue ${name}` : `${failed} failed`;
-    this.router.environment.warn?.(`${subject}: ${errorText(error)} (pass onError to receive all errors)`);
+    this.router.environment.warn?.(
+      `${subject}: ${errorText(error)} (pass onError to receive all errors)`,
+      'DTP_UNHANDLED_ERROR',
+    );
   }
 }
 

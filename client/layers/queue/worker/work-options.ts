@@ -98,6 +98,7 @@ export function invalidMessageRule(
       router.environment.warn?.(
         `The schema of ${keys.feature} ${keys.name} refuses a message. It waits for a worker that accepts it, and holds back ` +
           "its ordering key. Pass invalidMessages: 'fail' to count each refusal towards maxAttempts, or 'wait' to hide this warning.",
+        'DTP_INVALID_MESSAGE',
       );
     mustWarn = false;
     return given === 'fail';

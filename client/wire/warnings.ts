@@ -1,0 +1,49 @@
+/** The process warnings of this package. docs/errors.md has a line for each code. */
+export const warningCodes = [
+  'DTP_BACKUP_NOT_STORED',
+  'DTP_BRANCH_AT_RISK',
+  'DTP_CANCELLATION_CAUGHT',
+  'DTP_CERTIFICATE',
+  'DTP_FIELD_DROPPED',
+  'DTP_FIELD_ERASED',
+  'DTP_INDEX_BYPASSED',
+  'DTP_INDEX_KEY_PARAMETER',
+  'DTP_INPUT_NOT_STORED',
+  'DTP_INVALID_MESSAGE',
+  'DTP_MISSING_AWAIT',
+  'DTP_NATS_ID_SUFFIX',
+  'DTP_NESTED_SNAPSHOT',
+  'DTP_PARTICIPANT_SETTINGS',
+  'DTP_POOL_IN_TRANSACTION',
+  'DTP_RESTORE_UNCERTAIN',
+  'DTP_ROW_NOT_INDEXED',
+  'DTP_SEQUENCE_WRITTEN',
+  'DTP_TWO_RECEIVES',
+  'DTP_UNHANDLED_ERROR',
+  'DTP_UNSTABLE_KEYS',
+  'DTP_UNSTORAGE_BASE',
+] as const;
+export type WarningCode = (typeof warningCodes)[number];
+
+/** The warnings that wait for their tick, which `process.exit` would skip. They share one listener. */
+const waiting = new Set<Error>();
+const emitAtExit = (): void => waiting.forEach((warning) => process.emit('warning', warning));
+
+export function emitWarning(message: string, code: WarningCode): void {
+  const warning = Object.assign(new Error(message), { name: 'DtpWarning', code });
+  if (waiting.size === 0) process.on('exit', emitAtExit);
+  waiting.add(warning);
+  process.nextTick(() => {
+    waiting.delete(warning);
+    if (waiting.size === 0) process.off('exit', emitAtExit);
+  });
+  process.emitWarning(message, 'DtpWarning', code);
+}
+
+/** For an error that has no listener. It becomes the warning's `cause`. */
+export function warnOfError(cause: unknown): void {
+  const warning = new Error(String(cause), { cause });
+  process.emitWarning(
+    Object.assign(warning, { name: 'DtpWarning', code: 'DTP_UNHANDLED_ERROR' satisfies WarningCode }),
+  );
+}
