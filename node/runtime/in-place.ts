@@ -8,8 +8,8 @@ import { join, resolve } from 'node:path';
 import { TableDamaged } from './runtime.ts';
 import { syncDirectory } from './sync-directory.ts';
 
-/** Present beside a table that was created completely. Its name matches no pattern for logs or database files. See lmdb/copy-stamp.ts. */
-export const createdName = 'created';
+/** Present beside a table that was created completely. Its name matches no pattern for logs or database files. */
+const createdName = 'created';
 
 /** Other errors, such as a changed permission, do not show that the file is gone. */
 const showsAbsence = (error: unknown): boolean =>

@@ -4,11 +4,9 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import path from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { RawCluster } from '../../client/backup/cluster.ts';
 import { connect, open, verifyBackups, type Database } from '../../client/index.ts';
-import { routerOf } from '../../client/router-of.ts';
 import { start as startProgram } from './embedded-programs.ts';
-import { eventually, runDtp, useClusters, type TestCluster } from './harness.ts';
+import { runDtp, useClusters, type TestCluster } from './harness.ts';
 
 const makeCluster = useClusters();
 

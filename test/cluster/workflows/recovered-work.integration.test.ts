@@ -1,5 +1,5 @@
 /** Each command that takes runs and sagas back in time marks them, also for clients and workers that stay connected. */
-import { cpSync, renameSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, queue, saga, workflow } from '../../../client/index.ts';
