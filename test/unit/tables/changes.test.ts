@@ -173,7 +173,7 @@ test('a build names and leaves out a value that is too long, and its item can st
     const warn = vi.spyOn(routerOf(db).environment, 'warn').mockImplementation(() => {});
     await api.call('UpdateTable', addIndex);
     expect(await api.pages('Scan', { IndexName: 'byG' })).toEqual([]);
-    expect(warn).toHaveBeenCalledWith(expect.stringMatching(/left out .*'long'/));
+    expect(warn).toHaveBeenCalledWith(expect.stringMatching(/left out .*'long'/), 'DTP_ROW_NOT_INDEXED');
     await api.update('long', 'ADD n :n', { ':n': 1 });
     await expect(api.put({ id: 'long', g: 'y'.repeat(2_000) })).rejects.toMatchObject({ code: 'key-too-large' });
     await expect(api.put({ id: 'new', g: 'x'.repeat(2_000) })).rejects.toMatchObject({ code: 'key-too-large' });

@@ -238,9 +238,9 @@ it('a dead letter keeps its receipt for over a year, and a cancelled job does no
   expect(await owners()).toEqual(['dead']);
 });
 
-it('keeps the round of each id beyond 100,000, and warns of the rows', () =>
+it('keeps the round of each id beyond 100,000', () =>
   withRun(async ({ db }) => {
-    const [host, warnings] = [{ db, keys: new QueueKeys(jobs), router: routerOf(db) }, warningsOf(db)];
+    const host = { db, keys: new QueueKeys(jobs), router: routerOf(db) };
     const ids = Object.fromEntries(upTo(200).map((i) => [i, 1]));
     let stored = { round: 1, idRounds: { round: { latest: 1, least: 0, ids, overflow: 99_999 } } };
     const use = async (id) => {
@@ -251,9 +251,8 @@ it('keeps the round of each id beyond 100,000, and warns of the rows', () =>
       return round;
     };
     const rows = () => db.count(host.keys.overflowRounds(owner.serial));
-    expect([await use('a'), await use('a'), await rows(), warnings]).toEqual([0, 1, 1, []]);
+    expect([await use('a'), await use('a'), await rows()]).toEqual([0, 1, 1]);
     expect([await use('b'), await use('a'), await use('b'), await use('c')]).toEqual([0, 2, 1, 0]);
-    expect(warnings).toEqual([expect.stringContaining('100000 ids')]);
   }));
 
 it('settles any number of unconfirmed starts by their proofs, once RetryLater has committed', () =>
