@@ -12,6 +12,8 @@ export type Page = Omit<Fields<Ranged>, 'request'> & {
   readonly rowsAt?: PackedRows;
   /** The page has only the first key of the range, and no timestamp. */
   readonly isPoint?: boolean;
+  /** The timestamp may lack acknowledged updates of the rows on later pages. */
+  readonly isOnlyPage?: boolean;
 };
 
 /**

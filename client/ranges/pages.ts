@@ -51,7 +51,9 @@ export class Pager {
   /** The timestamp of the first page. */
   firstAt: number | null = null;
   isDone = false;
-  /** While this is set, requests have the flag `onlyPage`. */
+  /** `RangeFlag.onlyPage` or `onlyPageIfNeeded`, for a lookup that should end with its first page. */
+  onlyPageFlag = 0;
+  /** A node has used that flag, so no later page may be read at `moment`. */
   isOnlyPage = false;
 
   constructor(router: Router, ask: Ask, scan: Scan) {
@@ -76,12 +78,14 @@ export class Pager {
     const gap = this.#scan.gap ?? null;
     const isPresent = this.moment.at === NEWEST;
     if (isPresent) this.#presentAskedMs = this.#router.nowMs() - (this.moment.staleMs ?? 0);
+    const shortcuts = (this.#triesPoint ? RangeFlag.uniqueEntry : 0) | (isPresent ? this.onlyPageFlag : 0);
     const page = await (gap === null || this.#isEmpty
-      ? this.#ask(this.#question(this.#rest, this.#isEmpty ? 0 : limit, this.#triesPoint ? RangeFlag.uniqueEntry : 0))
+      ? this.#ask(this.#question(this.#rest, this.#isEmpty ? 0 : limit, shortcuts))
       : gap.between === undefined
         ? this.#pageAround(gap, limit)
         : this.#pageInTenants(gap, gap.between, limit));
     this.#triesPoint = false;
+    if (isPresent) this.isOnlyPage = page.isOnlyPage === true;
     if (page.isPoint === true) return page;
     if (!isPresent && this.#mayHaveExpired(page)) {
       if (this.#scan.isValidated === true) return this.#nextAtPresent(limit);
@@ -181,7 +185,6 @@ export class Pager {
     let flags = this.#scan.flags | moreFlags;
     if (isLong) flags |= RangeFlag.bulk | RangeFlag.hold;
     if (isDate) flags |= RangeFlag.date;
-    if (this.isOnlyPage) flags |= RangeFlag.onlyPage;
     return {
       route: this.#route,
       isWatch: false,

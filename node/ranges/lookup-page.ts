@@ -8,6 +8,7 @@
 import type { SpaceId } from '../../client/formats/space-record.ts';
 import { rowPrefixesOf } from '../../client/formats/tenant-keys.ts';
 import type { PackedRows } from '../../client/wire/messages/packed-rows.ts';
+import { RangeFlag } from '../../client/wire/messages/range-messages.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import { keyRange, rangeOfKeys, type KeyRange } from '../../client/wire/placement/key-range.ts';
 import type { SpaceRules } from '../commit/space-rules.ts';
@@ -20,7 +21,7 @@ export interface LookupPageOptions {
   readonly topology: Topology;
   readonly scans: Pick<Scans, 'read' | 'proposal'>;
   readonly spaceRules: Pick<SpaceRules, 'isInForce'>;
-  readonly clock: { readonly last: Version };
+  readonly clock: { readonly now: Version };
   readonly pageRowsMax: number;
 }
 
@@ -30,10 +31,10 @@ export interface Lookup {
   readonly scanEntries: (wanted: ScanWanted) => void;
   /** Null if the client reads all rows itself. */
   readonly mayRead: ((key: Key) => boolean) | null;
-  /** The client reads no further page at this timestamp. */
-  readonly isOnlyPage: boolean;
-  /** `rows` may lack some, which the client then reads at the page's timestamp. */
-  readonly done: (entries: Page<PackedRows>, rows: PackedRows | undefined) => void;
+  /** The `RangeFlag` bits of the request. */
+  readonly flags: number;
+  /** `rows` may lack some, which the client then reads at the page's timestamp. `isOnlyPage`: that timestamp does not cover later pages. */
+  readonly done: (entries: Page<PackedRows>, rows: PackedRows | undefined, isOnlyPage: boolean) => void;
 }
 
 /** The rows of a page of entries that the client may get. */
@@ -67,8 +68,8 @@ export class LookupPage {
     this.#lookup = lookup;
     this.#isOpen = isNewest;
     this.#isVersioned = options.spaceRules.isInForce(lookup.space);
-    // Below the votes that are undecided here, each update in a busy space would cost another round.
-    this.#proposed = isNewest ? options.scans.proposal(this.#isVersioned ? Math.max(at, options.clock.last) : at) : at;
+    // Below the updates that are undecided anywhere, each one in a busy space would cost another round.
+    this.#proposed = isNewest ? options.scans.proposal(this.#isVersioned ? Math.max(at, options.clock.now) : at) : at;
   }
 
   read(): void {
@@ -91,8 +92,7 @@ export class LookupPage {
   #readRowsOf(page: Page<PackedRows>): boolean {
     const { topology, scans, pageRowsMax: limit } = this.#options;
     const { keys, areAll } = this.#targetsOf(page.rows);
-    const { entries, isOnlyPage } = this.#lookup;
-    const isWhole = areAll && (page.next === null || isOnlyPage) && entries.limit > 0;
+    const isWhole = areAll && (page.next === null || this.#has(RangeFlag.onlyPage)) && this.#lookup.entries.limit > 0;
     const needsSpace = this.#isOpen && this.#isVersioned && !isWhole && this.#spaceAt === undefined;
     const known = this.#isOpen || this.#rows?.page.upTo === this.#at ? this.#rows?.range.only : undefined;
     const needsRows = keys.some((key) => known?.has(key) !== true);
@@ -113,7 +113,12 @@ export class LookupPage {
     if (this.#entries.upTo < this.#at) return this.read();
     this.#readRowsOf(this.#entries);
     if (this.#running > 0) return;
-    this.#lookup.done(this.#entries, this.#targets?.keys.length ? this.#rows?.page.rows : undefined);
+    const rows = this.#targets?.keys.length ? this.#rows?.page.rows : undefined;
+    this.#lookup.done(this.#entries, rows, this.#isVersioned && this.#has(RangeFlag.onlyPage));
+  }
+
+  #has(flag: number): boolean {
+    return (this.#lookup.flags & flag) !== 0;
   }
 
   #fixTimestamp(): void {
@@ -175,7 +180,9 @@ export class LookupPage {
   }
 
   readonly #fail: ScanFailed = (code, why) => {
-    if (!this.#hasFailed) this.#lookup.entries.failed(code, why);
+    if (this.#hasFailed) return;
     this.#hasFailed = true;
+    if (code !== 'unavailable' || !this.#has(RangeFlag.onlyPageIfNeeded)) return this.#lookup.entries.failed(code, why);
+    new LookupPage(this.#options, { ...this.#lookup, flags: RangeFlag.onlyPage }).read();
   };
 }

@@ -41,6 +41,8 @@ export const RangeFlag = {
   uniqueEntry: 4_096,
   /** No further page of this lookup will be read, so the timestamp need not cover the rows of later pages. */
   onlyPage: 8_192,
+  /** The node may treat the lookup as `onlyPage` if the rest of the space is unavailable. */
+  onlyPageIfNeeded: 16_384,
 } as const;
 
 /** A `KeyRange`. */

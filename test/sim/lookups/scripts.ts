@@ -321,7 +321,7 @@ export const lookupScripts = {
           ahead,
           cluster.ids.filter((id) => !ahead.includes(id)),
         );
-        const list = db.list(team, { limit: 1, cursor: undefined });
+        const list = db.list(team, { limit: 1 });
         const rows = list.toArray();
         await sleep(20);
         const writing = db.transaction((tx) => visit(tx, versioned(0)));
@@ -334,7 +334,7 @@ export const lookupScripts = {
   },
 
   'the only page covers the updates of its rows': aheadOfIndex(timestampOf({ limit: 10 })),
-  'the first page covers the updates of later rows': aheadOfIndex(timestampOf({ limit: 1, cursor: undefined })),
+  'the first page covers the updates of later rows': aheadOfIndex(timestampOf({ limit: 1 })),
   'a limit above the page size covers later pages': seesUpdates((db) =>
     db.list(team, { limit: 4, pageSize: 1 }).toArray(),
   ),
@@ -342,12 +342,39 @@ export const lookupScripts = {
     const { rows, next } = await db.page(team, { limit: 1 });
     return [...rows, ...(await db.list(team, { cursor: next }).toArray())];
   }),
-  'a limited list covers the updates of its rows': seesUpdates((db) => db.list(team, { limit: 4 }).toArray(), 8),
-  'a limited list covers the rows that replace stale entries': {
+  'the cursor of a limited list covers later pages': seesUpdates(async (db) => {
+    const list = db.list(team, { limit: 1 });
+    return [...(await list.toArray()), ...(await db.list(team, { cursor: list.cursor }).toArray())];
+  }),
+  'first covers the update of a row behind stale entries': {
     shape: threeGroups,
-    async run(scene) {
-      await deletePlainly(scene.db, [-4, -3, -2, -1]);
-      await seesUpdates((db) => db.list(team, { limit: 4 }).toArray()).run(scene);
+    async run({ db, sleep }) {
+      await deletePlainly(db, [-1]);
+      await fill(db, 5);
+      for (let id = 0; id < 4; id++) {
+        await sleep(1_000);
+        const version = await updateAhead(db, id);
+        assert.equal((await db.first(team))?.version, version, `first misses the update of row ${id}`);
+        await db.delete(versioned(id));
+      }
+    },
+  },
+
+  'a limited list needs no other group, but then has no cursor': {
+    shape: threeGroups,
+    async run({ db, cluster, sleep }) {
+      const router = routerOf(db);
+      const nodeOf = (key: string) => router.groupOf(router.partitionOf(key))[0];
+      await fill(db, 3);
+      await db.first(team);
+      const { range, lookup } = select(team, threeGroups.partitions);
+      const needed = [range.from, encodeKey(lookup!.index.stateKey), encodeKey(versioned(0))].map(nodeOf);
+      const other = cluster.ids.find((id) => !needed.includes(id))!;
+      cluster.world.network.partition([other], [...cluster.ids, 'c1']);
+      await sleep(3_000);
+      const list = db.list(team, { limit: 1, timeoutMs: 1_500 });
+      assert.equal((await list.toArray())[0]?.key[1], 0);
+      assert.throws(() => list.cursor, { code: 'unavailable' });
     },
   },
 
@@ -382,14 +409,13 @@ export const lookupScripts = {
     },
   },
 
-  'first and a limited list do not scan the space': {
+  'first does not scan the space': {
     async run({ db, cluster, sleep }) {
       await fill(db, 5);
       await db.first(team);
       await sleep(200);
       const scans = rowScansIn(cluster);
       assert.equal((await db.first(team))?.key[1], 0);
-      assert.equal((await db.list(team, { limit: 2, reverse: true }).toArray()).length, 2);
       assert.deepEqual([...scans], ['keys']);
     },
   },

@@ -60,8 +60,8 @@ export const lookupBugs: readonly PlantedBug[] = [
   ]),
   scripted('lookup-cursor-uncovered', 'The timestamp of a cursor covers only the rows of the first page.', [
     'client/ranges/list.ts',
-    "!('cursor' in $options)",
-    'true',
+    'RangeFlag.onlyPageIfNeeded',
+    'RangeFlag.onlyPage',
   ]),
   scripted('lookup-counts-leftovers', 'A count includes the entries of rows that were deleted without a version.', [
     lookup,
