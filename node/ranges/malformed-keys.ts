@@ -4,6 +4,7 @@
  */
 import type { Rows } from '../../client/wire/messages/range-messages.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
+import { featureRange } from '../../client/wire/placement/feature-range.ts';
 import { isTupleKey } from '../../client/wire/placement/tuple-keys.ts';
 import type { Log } from '../runtime/runtime.ts';
 import type { Page } from '../store/history/page.ts';
@@ -23,7 +24,8 @@ export class MalformedKeys {
     let kept: Rows | null = null;
     for (let at = 0; at < rows.length; at += 3) {
       const key = rows[at] as Key;
-      if (isTupleKey(key)) {
+      // The feature range is younger than those releases, and its long keys are expensive to check.
+      if (key.startsWith(featureRange.from) || isTupleKey(key)) {
         kept?.push(...rows.slice(at, at + 3));
       } else {
         kept ??= rows.slice(0, at);

@@ -78,12 +78,18 @@ const [lentKeys, lentValues] = [new LentViews(), new LentViews()];
 /** True during a step of a lending cursor: lmdb-js has no option for one read. */
 let isLending = false;
 
+function copyOfValue(copy: Buffer, bytes: Uint8Array): Buffer {
+  if (bytes.length > lentBytesMax) return copyInto(copy, bytes, 0, bytes.length);
+  if (bytes.length > 0) copy.set(lentValues.of(bytes, 0, bytes.length));
+  return copy;
+}
+
 const encoder = {
   encode: (value: Buffer): Buffer => value,
   decode(bytes: Uint8Array): Buffer {
     confirmRead(bytes);
     if (isDedicated(bytes)) return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    return isLending ? lentValues.of(bytes, 0, bytes.length) : copyOf(bytes, 0, bytes.length);
+    return isLending ? lentValues.of(bytes, 0, bytes.length) : copyOfValue(Buffer.allocUnsafe(bytes.length), bytes);
   },
 };
 const keyEncoder = {
@@ -274,7 +280,7 @@ export class LmdbTable implements Table {
     try {
       if (allocate === undefined) return reading(() => this.#database.get(key));
       const bytes = reading(() => this.#database.getBinaryFast(key));
-      return bytes && copyInto(allocate(bytes.length), confirmRead(bytes), 0, bytes.length);
+      return bytes && copyOfValue(allocate(bytes.length), confirmRead(bytes));
     } finally {
       endRead();
     }

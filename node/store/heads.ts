@@ -59,6 +59,10 @@ export class HeadCache {
     return this.#heads.get(key);
   }
 
+  forget(key: Key): void {
+    this.#heads.delete(key);
+  }
+
   clear(): void {
     this.#heads.clear();
   }
