@@ -22,8 +22,6 @@ export interface TestServerOptions {
   readonly only?: SqlServer;
   /** False leaves PostgreSQL's default, which allows no prepared transactions. */
   readonly prepares?: boolean;
-  /** Leaves `fsync` on in PostgreSQL, as a strict participant requires. */
-  readonly flushes?: boolean;
   readonly mariadbOptions?: readonly string[];
 }
 
@@ -89,13 +87,8 @@ export class SqlServers {
   }
 
   /** Starts faster, and does not flush. The data still survives a killed process. */
-  static startForTests({
-    only,
-    prepares = true,
-    flushes = false,
-    mariadbOptions = [],
-  }: TestServerOptions = {}): Promise<SqlServers> {
-    const postgresOptions = [...(flushes ? [] : ['-F']), ...(prepares ? ['-c', 'max_prepared_transactions=100'] : [])];
+  static startForTests({ only, prepares = true, mariadbOptions = [] }: TestServerOptions = {}): Promise<SqlServers> {
+    const postgresOptions = ['-F', ...(prepares ? ['-c', 'max_prepared_transactions=100'] : [])];
     const lean = ['--loose-debug-no-sync', '--innodb-buffer-pool-size=32M', ...mariadbOptions];
     return SqlServers.#start(async (servers) => {
       if (only !== 'mariadb') await servers.#startPostgres(postgresOptions, fromTemplate);

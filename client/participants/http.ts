@@ -1,8 +1,8 @@
 /** `dtp-cluster/participants/http`: an HTTP service as a participant, by try, confirm and cancel. */
+import { isDown, withCauses, type Trouble } from '../layers/join/driver-errors.ts';
 import { checkName, missingAwait, participantError, usedTooLate } from '../layers/join/participant.ts';
 import { recoveryOptionNames, recoveryOptionsOf, type RecoveryOptions } from '../layers/join/participant.ts';
 import type { Branch, BranchContext, Ending, Participant } from '../layers/join/participant.ts';
-import { noteSuccess, noteUnanswered } from '../layers/join/suspects.ts';
 import { flagOf, invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
@@ -81,7 +81,8 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
     /** A failure that has undone calls which had succeeded. */
     let loss: { readonly error: unknown } | undefined;
     let [running, hasEnded, isPosting] = [0, false, false];
-    const awaited = (): Branch['awaited'] => (isPosting ? this : undefined);
+    /** The error of the last request that has failed. */
+    let failure: unknown;
     let turn: Promise<unknown> = Promise.resolve();
     const send = async (action: 'try' | 'call' | 'prepare', payload?: Payload): Promise<Result> => {
       if (loss !== undefined) throw loss.error;
@@ -103,9 +104,9 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
         isPosting = true;
         const answer = await this.#post(action, body, action === 'call' ? 'open' : 'tried', context.signal);
         [state, token] = [action === 'call' ? 'open' : 'reserved', answer['token']];
-        if (action !== 'call') noteSuccess(this);
         return answer['result'] as Result;
       } catch (error) {
+        if (isPosting) failure = error;
         if (state === 'open') loss = { error };
         state = action === 'call' && error instanceof TryRefused ? 'unused' : 'failed';
         if (error instanceof DtpError && error.code === 'conflict') context.retry(error);
@@ -123,9 +124,10 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
     };
     return Promise.resolve({
       handle: { try: (payload) => inTurn('try', payload), call: (payload) => inTurn('call', payload) },
-      get awaited() {
-        return awaited();
+      get isAwaited() {
+        return isPosting;
       },
+      troubleOf: (error) => (withCauses(error).includes(failure as object) ? troubleOf(failure) : undefined),
       endWork: () => {
         hasEnded = true;
         if (running > 0) throw missingAwait(this.name, 'a request');
@@ -189,7 +191,7 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
     } catch (error) {
       const problem = `${action} got no answer from ${url.origin} (${messageOf((error as Error).cause ?? error)}).`;
       const advice = 'Check that the service is running.';
-      throw noteUnanswered(participantError('unreachable', this.name, problem, advice, error), this);
+      throw participantError('unreachable', this.name, problem, advice, error);
     }
     const answer = parseObject(text);
     const refusal = expected !== undefined && status === 409 ? answer?.['state'] : undefined;
@@ -205,36 +207,38 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
       status === 200
         ? undefined
         : new Error(`Status ${status} from ${url.origin}: ${JSON.stringify(text.slice(0, 500))}`);
-    if (status === 401 || status === 403) {
-      const advice = 'Pass valid credentials in the headers option.';
-      throw participantError('not-allowed', this.name, `${action} was answered with status ${status}.`, advice, cause);
-    }
-    if (status >= 500 || status === 429) throw this.#unavailable(action, status, cause);
-    if (status !== 200 || answer === undefined || (expected !== undefined && answer['state'] !== expected))
-      throw this.#badAnswer(action, `status ${status} and an unexpected body`, cause);
-    return answer;
+    if (status === 200 && answer !== undefined && (expected === undefined || answer['state'] === expected))
+      return answer;
+    const { code, message, details } = this.#errorOfStatus(action, status);
+    throw new DtpError(code, message, { ...details, status }, cause && { cause });
   }
 
-  /** With 500 the service itself has failed on this request, and with 429 it asks for a pause. The others come from a gateway. */
-  #unavailable(action: Action, status: number, cause: unknown): DtpError {
+  #errorOfStatus(action: Action, status: number): DtpError {
     const problem = `${action} was answered with status ${status}.`;
-    const { code, message, details } = participantError('unavailable', this.name, problem, "Check the service's log.");
-    const error = new DtpError(
-      code,
-      message,
-      { ...details, status, ...(status === 500 && { outage: false }) },
-      { cause },
-    );
-    return status > 500 ? noteUnanswered(error, this) : error;
+    if (status === 401 || status === 403)
+      return participantError('not-allowed', this.name, problem, 'Pass valid credentials in the headers option.');
+    if (status >= 500 || status === 429)
+      return participantError('unavailable', this.name, problem, "Check the service's log.");
+    return this.#badAnswer(action, `status ${status} and an unexpected body`);
   }
 
-  #badAnswer(action: Action, what: string, cause?: unknown): DtpError {
+  #badAnswer(action: Action, what: string): DtpError {
     const advice =
       action === 'call'
         ? 'Check the URL. Only an xaService answers call; use try for other services.'
         : 'Check the URL, and that the service implements try, confirm, cancel and pending as tccService does.';
-    return participantError('bad-message', this.name, `${action} was answered with ${what}.`, advice, cause);
+    return participantError('bad-message', this.name, `${action} was answered with ${what}.`, advice);
   }
+}
+
+/** For the error of a request. Undefined if the service has refused the request, or if it was not sent. */
+function troubleOf(error: unknown): Trouble | undefined {
+  if (!(error instanceof DtpError) || error.details['participant'] === undefined) return undefined;
+  const { status } = error.details;
+  if (error.code !== 'unreachable') return status === 409 ? undefined : status === 429 ? 'outage' : 'unclear';
+  // `fetch` names the reason in a cause or a code. A lost connection, a redirect or a certificate comes from a running server.
+  const reasons = withCauses(error.cause).filter((each, i) => i > 0 || 'code' in each);
+  return reasons.length === 0 || reasons.some(isDown) ? 'outage' : 'unclear';
 }
 
 /** Also takes what `fetch` takes: a `Headers` object, or pairs. The value is never shown, because it holds credentials. */

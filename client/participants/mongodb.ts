@@ -71,6 +71,7 @@ export function mongodb(client: MongoClient, options: MongodbOptions): Participa
     },
     connectForRecovery: connect,
     isTransient: (error) => (error as MongoError | null)?.hasErrorLabel?.('TransientTransactionError') === true,
+    isDriverError: (error) => String((error as Error).name).startsWith('Mongo'),
     isCopy,
     explain: () => undefined,
     noConnection: () => poolExhausted(settings.name, 'maxPoolSize', client.options.maxPoolSize),

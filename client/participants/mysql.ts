@@ -195,7 +195,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     // The named lock lets another connection find this one, also through a proxy.
     this.#undo.set('lock', `@dtp_lock = RELEASE_LOCK(${literal(branch)})`);
     await this.#override(
-      { innodb_lock_wait_timeout: seconds, wait_timeout: idleSeconds },
+      { innodb_lock_wait_timeout: seconds, lock_wait_timeout: seconds, wait_timeout: idleSeconds },
       `@dtp_lock = GET_LOCK(${literal(branch)}, 0)`,
     );
     this.#branch = branch;
@@ -364,7 +364,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
 
   async #useMarkerSettings(): Promise<void> {
     const seconds = markerLockTimeoutMs / 1_000;
-    if (this.#undo.has('lock_wait_timeout')) return;
+    if (this.#undo.has('sql_safe_updates')) return;
     await this.#override({ lock_wait_timeout: seconds, innodb_lock_wait_timeout: seconds, sql_safe_updates: 0 });
   }
 

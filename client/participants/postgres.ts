@@ -11,7 +11,6 @@ import { Instances, isCopyOf } from './postgres-instance.ts';
 import { Markers, type MarkerTables } from './postgres/markers.ts';
 import { cancelStatement, ReservePool } from './postgres/pool.ts';
 import { PostgresStart } from './postgres/start.ts';
-import { Risks } from './risks.ts';
 import { literal, poolExhausted } from './sql-driver.ts';
 import type { Guard, SqlConnection, SqlDriver } from './sql-driver.ts';
 import { settingsWithPrepare, SqlParticipant, type SqlOptions, type SqlSettings } from './sql-participant.ts';
@@ -61,7 +60,6 @@ const codeOf = (error: unknown): unknown => (error as pg.DatabaseError | null)?.
 
 class PostgresDriver implements SqlDriver<JoinedPostgres> {
   readonly settings: SqlSettings;
-  readonly risks: Risks;
   readonly tables: MarkerTables;
   readonly instances = new Instances();
   readonly isCopy = isCopyOf;
@@ -72,7 +70,6 @@ class PostgresDriver implements SqlDriver<JoinedPostgres> {
   constructor(pool: pg.Pool, settings: SqlSettings) {
     this.#pool = pool;
     this.settings = settings;
-    this.risks = new Risks(settings.name, settings.strict);
     this.tables = { own: settings.table, isDefault: settings.isDefaultTable, others: new Map() };
     this.#reserve = new ReservePool(pool);
     this.#watch = PoolWatch.of(pool, 'connect', `participant "${settings.name}"`);
@@ -180,17 +177,13 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
       "session_user::text AS login, current_setting('role') AS role, current_setting('transaction_isolation') AS level";
     const { instances } = this.#driver;
     const table = this.#client.escapeLiteral(this.#markers.tableOf());
-    const columns = `${session}, ${limits}, ${instances.column(table)}, current_setting('fsync') AS fsync`;
+    const columns = `${session}, ${limits}, ${instances.column(table)}`;
     const lockTimeout = `SET LOCAL lock_timeout = ${lockTimeoutMs}`;
     const [, , { rows }] = (await this.#markers.insert(`${begin}; ${lockTimeout}; SELECT ${columns}`, branch)) as [
       unknown,
       unknown,
       pg.QueryResult,
     ];
-    if (rows[0].fsync === 'off') {
-      const problem = 'fsync is off, so a power failure could lose a branch.';
-      this.#driver.risks.report('not-supported', problem, 'Set fsync = on.');
-    }
     const again = timeouts.map((name) => `SET LOCAL ${name} = ${this.#client.escapeLiteral(rows[0][name] as string)}`);
     this.#start = new PostgresStart(this.#client, rows[0].level as string, [lockTimeout, ...again].join('; '));
     this.#branch = branch;

@@ -2,14 +2,15 @@
  * A branch on one SQL connection. It keeps the connection until it is finished: otherwise transactions that wait for its locks could
  * take the whole pool, and leave no connection for the commit that would release them.
  */
-import { noteConnectionError } from '../layers/join/lost-connection.ts';
+import { troubleOfRequest, withCauses, type Trouble } from '../layers/join/driver-errors.ts';
 import { missingAwait, participantError, usedTooLate } from '../layers/join/participant.ts';
 import type { Branch, BranchContext, Decision, Ending, Participant } from '../layers/join/participant.ts';
-import { noteSuccess } from '../layers/join/suspects.ts';
 import type { DtpError } from '../wire/errors.ts';
 import type { BranchGuard, SqlConnection, SqlDriver } from './sql-driver.ts';
 
 const attemptsBeforeRefusal = 8;
+/** After one failure, PostgreSQL gives all further statements this code. */
+const inFailedTransaction = '25P02';
 
 export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   readonly handle: Handle;
@@ -17,7 +18,6 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   readonly isStrict: boolean;
   instance: string | undefined;
   checkEnd?: () => void;
-  readonly #owner: Pick<Participant, 'pending'>;
   readonly #participant: string;
   readonly #decides: boolean;
   readonly #name: string;
@@ -29,15 +29,16 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   #running = 0;
   #isFinishing = false;
   #refusal: DtpError | null = null;
+  /** Of the last request that has failed. Some ORMs replace its error by one that does not have it as a cause. */
+  #trouble: Trouble | undefined;
 
   constructor(
-    owner: Pick<Participant, 'name' | 'decides' | 'pending'> & { readonly isStrict: boolean },
+    owner: Pick<Participant, 'name' | 'decides'> & { readonly isStrict: boolean },
     name: string,
     driver: SqlDriver<Handle>,
     connection: SqlConnection<Handle>,
     context: BranchContext,
   ) {
-    this.#owner = owner;
     this.#participant = owner.name;
     this.#decides = owner.decides === true;
     this.isStrict = owner.isStrict;
@@ -73,8 +74,12 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
     return this.#driver.isTransient(error);
   }
 
-  get awaited(): Branch['awaited'] {
-    return this.#running > 0 || this.#state === 'uncertain' ? this.#owner : undefined;
+  get isAwaited(): boolean {
+    return this.#running > 0 || this.#state === 'uncertain';
+  }
+
+  troubleOf(error: unknown): Trouble | undefined {
+    return this.#trouble ?? troubleOfRequest(withCauses(error).find((each) => this.#driver.isDriverError?.(each)));
   }
 
   /** Whether a prepared branch occupies its connection until it is finished, as in MySQL. */
@@ -90,7 +95,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
       return await statement();
     } catch (error) {
       if (this.#driver.isTransient(error)) transient = error;
-      throw noteConnectionError(error, this.#owner);
+      throw this.#failed(error);
     } finally {
       // In this order, so that the rollback finds the connection idle.
       this.#running--;
@@ -136,7 +141,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
       if (this.#state === 'uncertain') this.#state = 'prepared';
     } catch (error) {
       if (this.#driver.isTransient(error)) this.#context.retry(error);
-      throw this.#driver.explain(error) ?? noteConnectionError(error, this.#owner);
+      throw this.#driver.explain(error) ?? this.#failed(error);
     }
   }
 
@@ -151,11 +156,12 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
     }
     if (this.#decides && this.#state === 'ended' && this.#connection.commit !== undefined) {
       this.#state = 'uncertain';
-      await this.#connection.commit();
+      await this.#connection.commit().catch((error: unknown) => {
+        throw this.#failed(error);
+      });
     } else if (this.#state !== 'prepared' || !(await this.#connection.finish(this.#name, decision)))
       throw new Error(`branch ${this.#name} cannot be finished on its own connection`);
     this.#finished();
-    if (decision === 'commit') noteSuccess(this.#owner);
     return decision;
   }
 
@@ -165,6 +171,11 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
       void this.#connection.release();
     else this.#connection.destroy();
     this.#state = 'released';
+  }
+
+  #failed(error: unknown): unknown {
+    if ((error as { code?: unknown } | null)?.code !== inFailedTransaction) this.#trouble = troubleOfRequest(error);
+    return error;
   }
 
   #finished(): void {

@@ -14,6 +14,8 @@ export interface SqlDriver<Handle> {
   isCopy?(origin: string, current: string): boolean;
   /** A deadlock, a serialization failure or a lock timeout. */
   isTransient(error: unknown): boolean;
+  /** For a driver whose statements do not go through `Guard.run`: whether the error is one of its own. */
+  isDriverError?(error: object): boolean;
   /** An error that says what to do, for the failures that two-phase commit adds. */
   explain(error: unknown): DtpError | undefined;
   /** The error for a transaction that has waited too long for the pool. */

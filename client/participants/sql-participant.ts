@@ -4,7 +4,6 @@
  * Every branch inserts a marker row with its own name. The row is visible if and only if the branch committed, so it tells how a branch
  * ended when the server no longer knows the name. Transaction IDs cannot do that: servers reuse them after a crash or a failover.
  */
-import { isServerUnavailable } from '../layers/join/lost-connection.ts';
 import { checkName, participantError, usedTooLate } from '../layers/join/participant.ts';
 import {
   keepDecisionsMsDefault,
@@ -102,6 +101,7 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
   readonly name: string;
   readonly decides: boolean;
   readonly isStrict: boolean;
+  readonly unwrapped: object = this;
   readonly #driver: SqlDriver<Handle>;
   readonly #lockTimeoutMs: number;
   readonly #keepMs: number;
@@ -287,9 +287,7 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
       if (error instanceof DtpError) throw error;
       const problem = `no connection could be opened (${messageOf(error)}).`;
       const advice = 'Check that the server is running, and the address and login of the pool.';
-      const { code, message, details } = participantError('unreachable', this.name, problem, advice);
-      const outage = isServerUnavailable(error);
-      throw this.#driver.explain(error) ?? new DtpError(code, message, { ...details, outage }, { cause: error });
+      throw this.#driver.explain(error) ?? participantError('unreachable', this.name, problem, advice, error);
     }
   }
 

@@ -93,6 +93,10 @@ class SqliteDriver<Database extends SqliteDatabase> implements SqlDriver<Databas
     return this.#lend();
   }
 
+  isDriverError(error: object): boolean {
+    return /^(ERR_)?SQLITE_/.test(String((error as { code?: unknown }).code));
+  }
+
   explain(): undefined {
     return undefined;
   }

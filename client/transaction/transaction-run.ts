@@ -186,6 +186,10 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     else this.#conclude({ kind: 'failed', error }, () => this.fail(error));
   }
 
+  protected override get lastFailure(): unknown {
+    return this.#losses.cause;
+  }
+
   protected override get remark(): string {
     return this.#losses.remark(this.#attempts);
   }

@@ -35,18 +35,7 @@ function target(dialect, options = {}, poolOptions = {}) {
   return { dialect, login, pool, participant: (isMysql ? mysql : postgres)(pool, { name: dialect, ...options }) };
 }
 
-async function setFsync(value) {
-  await admin.postgres.query(`ALTER SYSTEM SET fsync = ${value}`);
-  await admin.postgres.query('SELECT pg_reload_conf()');
-  await eventually('fsync changes', async () => (await admin.postgres.query('SHOW fsync')).rows[0].fsync === value);
-}
-
-/** Only these tests wait for the disk. */
-async function strictTarget(dialect, options) {
-  await setFsync('on');
-  onTestFinished(() => setFsync('off'));
-  return target(dialect, { ...options, strict: true });
-}
+const strictTarget = (dialect, options) => target(dialect, { ...options, strict: true });
 
 const rowsOf = (result) => result.rows ?? result[0];
 const idsIn = async (dialect) =>
@@ -59,11 +48,10 @@ const poolWarnings = () => warnings.filter((text) => text.includes('also used th
 
 beforeAll(async () => {
   process.on('warning', ({ message }) => warnings.push(message));
-  servers = await SqlServers.startForTests({ flushes: true });
+  servers = await SqlServers.startForTests();
   bouncerPort = await servers.startPgBouncer('postgres', 10);
   db = await open(directory, { timeoutMs: 60_000 });
   pools.push((admin.postgres = postgresPool(servers.ports)), (admin.mysql = mariadbPool(servers.ports)));
-  await setFsync('off');
   await admin.mysql.query('CREATE TABLE authors (id varchar(64) PRIMARY KEY, n int NOT NULL DEFAULT 0)');
   await admin.postgres.query(`CREATE TABLE authors (id text PRIMARY KEY, n int NOT NULL DEFAULT 0);
     CREATE TABLE books (id text PRIMARY KEY, "authorId" text NOT NULL REFERENCES authors ON DELETE RESTRICT ON UPDATE CASCADE)`);
@@ -151,7 +139,7 @@ describe.each(cases)('%s on %s %j', (name, dialect, options) => {
   });
 
   it('with strict, refuses a write through that pool, but not that of another caller', async () => {
-    const own = await strictTarget(dialect, options);
+    const own = strictTarget(dialect, options);
     const strict = { ...own, ...(await orms[name](own)) };
     onTestFinished(() => strict.close?.());
     const write = (id, more) =>
@@ -165,7 +153,7 @@ describe.each(cases)('%s on %s %j', (name, dialect, options) => {
 });
 
 it('with strict, checks the use of the pool in every function, also before the join', async () => {
-  const { pool, participant } = await strictTarget('postgres');
+  const { pool, participant } = strictTarget('postgres');
   for (let i = 0; i < 1_010; i++) await db.transaction(() => {});
   await expect(run(participant, () => pool.query(insert('a')))).rejects.toMatchObject({ code: 'invalid-argument' });
   await expect(db.transaction((tx) => pool.query('SELECT').then(() => tx.join(participant)))).rejects.toThrow(
@@ -178,7 +166,7 @@ it('with strict, checks the use of the pool in every function, also before the j
 it.each(['postgres', 'mysql'])(
   'with strict, refuses the pool of %s in an inner transaction and in an xaService',
   async (dialect) => {
-    const { pool, participant } = await strictTarget(dialect);
+    const { pool, participant } = strictTarget(dialect);
     const inner = () => db.transaction(() => pool.query(insert('a'))).catch(() => {});
     await expect(run(participant, inner)).rejects.toThrow('also used the pool');
     const errors = [];
@@ -202,7 +190,7 @@ it.each(['postgres', 'mysql'])(
 );
 
 it('with strict, refuses an ORM with another search path each time', async () => {
-  const own = await strictTarget('postgres');
+  const own = strictTarget('postgres');
   const knex = requireLibrary('knex')({ client: 'pg', connection: own.login, searchPath: ['information_schema'] });
   onTestFinished(() => knex.destroy());
   for (let i = 0; i < 2; i++)

@@ -123,15 +123,10 @@ describe('PostgreSQL, for a user without special rights', () => {
     tool('psql', ...dumped.flags, '-f', 'dump.sql');
   });
 
-  it('warns once of a server without fsync', async () => {
-    const [db, billing, warnings] = [await opened(), postgres(primary.pool(), deciding), watchWarnings()];
-    for (let i = 0; i < 2; i++) await db.transaction((tx) => tx.join(billing));
-    expect(warnings().match(/fsync is off/g)).toHaveLength(1);
-  });
-
-  it('a strict participant refuses a server without fsync', async () => {
+  it('a strict participant accepts a server without fsync, whose storage may be durable in another way', async () => {
     const [db, billing] = [await opened(), postgres(primary.pool(), { ...deciding, strict: true })];
-    await expect(db.transaction((tx) => tx.join(billing))).rejects.toThrow('fsync is off');
+    const { rows } = await db.transaction(async (tx) => (await tx.join(billing)).query('SHOW fsync'));
+    expect(rows).toEqual([{ fsync: 'off' }]);
   });
 
   it('rolls back a prepare that arrives after an older release has aborted its transaction, and warns', async () => {

@@ -97,23 +97,6 @@ describe.each(Object.entries(kinds))('%s', (name, kind) => {
     expect(checks).toHaveLength(13);
   });
 
-  it('uses up the attempts of a job whose database is missing, or whose statement ends its connection', async () => {
-    const jobs = queue(`own failures of ${name}`);
-    const missing = participantOf(name, { name: `${name}-missing` }, { database: 'dropped' });
-    const kill = name === 'postgres' ? 'SELECT pg_terminate_backend(pg_backend_pid())' : 'KILL CONNECTION_ID()';
-    const calls = { missing: 0, killed: 0 };
-    for (const message of Object.keys(calls)) await db.enqueue(jobs, message);
-    const handler = ({ message, done }) => {
-      calls[message]++;
-      return done(async (tx) => (await tx.join(message === 'missing' ? missing : kind.participant)).query(kill), {
-        timeoutMs: 30_000,
-      });
-    };
-    const worker = db.work(jobs, handler, { maxAttempts: 2, backoffMs: 1, onError() {} });
-    await worker.idle().finally(() => worker.stop());
-    expect([calls, (await db.queues.status(jobs)).deadLetters]).toEqual([{ missing: 2, killed: 2 }, 2]);
-  });
-
   it('commits once with the completion of a job, after one attempt failed and another lost its claim', async () => {
     const jobs = queue(name);
     const id = 'job';

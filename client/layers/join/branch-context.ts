@@ -3,6 +3,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import type { Environment } from '../../wire/environment.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import type { BranchContext, CommitHooks } from './participant.ts';
+import { note } from './trouble.ts';
 
 export function contextOf(
   attempt: Attempt<Transaction>,
@@ -13,7 +14,11 @@ export function contextOf(
     signal: attempt.signal,
     attempt: attempt.number,
     remainingMs: () => attempt.remainingMs,
-    retry: (cause) => attempt.retry(cause),
+    retry(cause) {
+      // If the transaction runs out of time or attempts, its error has this cause.
+      note(cause, { trouble: 'outage' });
+      attempt.retry(cause);
+    },
     recorded,
     hooks,
     hasOtherBranches,

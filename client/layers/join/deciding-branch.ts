@@ -20,11 +20,11 @@ import { messageOf } from '../../wire/message-of.ts';
 import type { Handle } from '../handle.ts';
 import { contextOf, hooksAfter } from './branch-context.ts';
 import { newBranchName, parseBranchName } from './branch-name.ts';
-import { noteConnectionError, noteSilence } from './lost-connection.ts';
 import { keepDecisionsMsDefault, missingAwait, outcomeOf, participantError, usedTooLate } from './participant.ts';
 import type { Branch, CommitHooks, Decision, Participant } from './participant.ts';
 import { decisionOf, type BranchRecord } from './records.ts';
 import { confirmIdentity, register, type Registration } from './registry.ts';
+import { BranchNotes, note } from './trouble.ts';
 import { within } from './within.ts';
 
 interface Begun {
@@ -35,6 +35,13 @@ interface Begun {
 
 const ignore = (): void => {};
 
+/** If the transaction then runs out of time or attempts, its error has this one as its cause. */
+function isTransientIn(branch: Branch, error: unknown): boolean {
+  const isTransient = branch.isTransient?.(error) === true;
+  if (isTransient) note(error, { trouble: 'outage' });
+  return isTransient;
+}
+
 export class DecidingBranch {
   readonly participant: Participant;
   readonly handle: Promise<unknown>;
@@ -42,19 +49,22 @@ export class DecidingBranch {
   readonly #router: Router;
   readonly #attempt: Attempt<Transaction>;
   readonly #registration: Registration;
+  readonly #notes: BranchNotes;
   #begun: Begun | null = null;
   #failure: { readonly error: unknown } | null = null;
   #stage: 'working' | 'holding' | 'deciding' = 'working';
 
-  constructor(db: Handle, attempt: Attempt<Transaction>, participant: Participant, hasOtherBranches: () => boolean) {
+  constructor(db: Handle, tx: Transaction, participant: Participant, hasOtherBranches: () => boolean) {
+    const attempt = tx.attempt();
     this.participant = participant;
     this.#db = db;
     this.#router = routerOf(db);
     this.#attempt = attempt;
     this.#registration = register(db, participant);
+    this.#notes = new BranchNotes(tx, this.#router, participant);
     const hooks = hooksAfter(attempt, this.#router.environment, (outcome) => this.#abandon(outcome));
     this.handle = this.#begin(hasOtherBranches, hooks);
-    this.handle.catch((error: unknown) => this.fail(noteConnectionError(error)));
+    this.handle.catch((error: unknown) => this.fail(error));
   }
 
   /** The transaction cannot commit any more, even if its function catches the error. */
@@ -91,7 +101,7 @@ export class DecidingBranch {
     const name = newBranchName(participant.name, await this.#registration.records.knownTimeline(), environment);
     if (attempt.signal.aborted) throw usedTooLate(participant.name);
     const context = contextOf(attempt, environment, { hasOtherBranches, hooks, recorded: () => Promise.resolve() });
-    const branch = await participant.begin(name, context);
+    const branch = await this.#notes.joining(() => participant.begin(name, context));
     try {
       const identity = await participant.identity?.();
       confirmIdentity(this.#db, participant, identity);
@@ -112,7 +122,7 @@ export class DecidingBranch {
           ...(instance && { instance }),
         },
       };
-      attempt.isTransient = (error) => branch.isTransient?.(error) === true;
+      attempt.isTransient = (error) => isTransientIn(branch, error);
       return branch.handle;
     } catch (error) {
       await branch.release();
@@ -124,13 +134,14 @@ export class DecidingBranch {
   async #decide(begun: Begun): Promise<Outcome> {
     this.#stage = 'deciding';
     const failure = await this.#finish(begun.branch, 'commit');
+    if (failure === null) this.#notes.committed();
     let decision: Decision | undefined;
     try {
       decision = failure === null ? 'commit' : await this.#ask(begun);
       const version = await this.#release(begun, decision);
       if (failure === null || decision === 'commit') return { kind: 'committed', version };
-      const error = noteConnectionError(failure.error, this.participant);
-      return begun.branch.isTransient?.(error) === true ? { kind: 'retry', cause: error } : { kind: 'failed', error };
+      const { error } = failure;
+      return isTransientIn(begun.branch, error) ? { kind: 'retry', cause: error } : { kind: 'failed', error };
     } catch (cause) {
       this.#registration.recovery.takeOver(begun.name);
       const participant = this.participant.name;
@@ -175,8 +186,8 @@ export class DecidingBranch {
   }
 
   async #abandon(outcome: Outcome): Promise<void> {
+    this.#notes.ended(outcome, this.#begun?.branch);
     if (this.#begun === null || this.#stage === 'deciding') return;
-    noteSilence(outcome, this.#begun.branch);
     await this.#finish(this.#begun.branch, 'rollback');
     // The answer to the hold may have been lost.
     if (this.#stage === 'holding' && this.#attempt.wasCutShort) this.#registration.recovery.takeOver(this.#begun.name);

@@ -16,31 +16,27 @@ const joined = new WeakMap<Attempt<Transaction>, Map<string, AnyBranch>>();
 export function join<H>(tx: Transaction, db: Handle, participant: Participant<H>): Promise<H> {
   try {
     checkParticipant(participant);
-    return branchOf(tx.attempt(), db, participant).handle as Promise<H>;
+    return branchOf(tx, db, participant).handle as Promise<H>;
   } catch (error) {
     return Promise.reject(error as Error);
   }
 }
 
-function branchOf(attempt: Attempt<Transaction>, db: Handle, participant: Participant): AnyBranch {
+function branchOf(tx: Transaction, db: Handle, participant: Participant): AnyBranch {
+  const attempt = tx.attempt();
   const branches = joined.get(attempt) ?? beginJoint(attempt, db);
-  const branch = branches.get(participant.name) ?? newBranch(attempt, db, participant, branches);
+  const branch = branches.get(participant.name) ?? newBranch(tx, db, participant, branches);
   branches.set(participant.name, branch);
   if (branch.participant === participant) return branch;
   const problem = 'the transaction has already joined another participant of this name.';
   throw participantError('invalid-argument', participant.name, problem, 'Create each participant once and share it.');
 }
 
-function newBranch(
-  attempt: Attempt<Transaction>,
-  db: Handle,
-  participant: Participant,
-  branches: Map<string, AnyBranch>,
-): AnyBranch {
+function newBranch(tx: Transaction, db: Handle, participant: Participant, branches: Map<string, AnyBranch>): AnyBranch {
   const hasOthers = (): boolean => branches.size > 1;
-  if (participant.decides !== true) return new JoinedBranch(db, attempt, participant, hasOthers);
+  if (participant.decides !== true) return new JoinedBranch(db, tx, participant, hasOthers);
   const first = deciderIn(branches);
-  if (first === undefined) return new DecidingBranch(db, attempt, participant, hasOthers);
+  if (first === undefined) return new DecidingBranch(db, tx, participant, hasOthers);
   const problem = `it cannot prepare, and neither can "${first.participant.name}", which the transaction has already joined.`;
   const advice = 'Only one commit can decide. Enable prepared transactions in one of them, or change it in a job.';
   const error = participantError('not-supported', participant.name, problem, advice);

@@ -9,12 +9,12 @@ import type { Handle } from '../handle.ts';
 import type { QueueName } from '../queue/queue.ts';
 import { contextOf, hooksAfter } from './branch-context.ts';
 import { newBranchName } from './branch-name.ts';
-import { noteConnectionError, noteSilence } from './lost-connection.ts';
 import { missingAwait, participantError, usedTooLate } from './participant.ts';
 import type { Branch, BranchContext, CommitHooks, Decision, Ending, Participant } from './participant.ts';
 import type { BranchRecord } from './records.ts';
 import { confirmIdentity, register, type Registration } from './registry.ts';
 import { spareMs, type Spare } from './spares.ts';
+import { BranchNotes } from './trouble.ts';
 import { within } from './within.ts';
 
 interface Begun {
@@ -35,6 +35,7 @@ export class JoinedBranch {
   readonly #router: Router;
   readonly #attempt: Attempt<Transaction>;
   readonly #registration: Registration;
+  readonly #notes: BranchNotes;
   readonly #hooks: CommitHooks;
   readonly #beginning: Promise<Begun>;
   #begun: Begun | null = null;
@@ -48,17 +49,19 @@ export class JoinedBranch {
   /** The attempt's commit opens this record for a later branch. */
   #spare: Omit<Spare, 'version'> | null = null;
 
-  constructor(db: Handle, attempt: Attempt<Transaction>, participant: Participant, hasOtherBranches: () => boolean) {
+  constructor(db: Handle, tx: Transaction, participant: Participant, hasOtherBranches: () => boolean) {
+    const attempt = tx.attempt();
     this.participant = participant;
     this.#db = db;
     this.#router = routerOf(db);
     this.#attempt = attempt;
     this.#timeoutMs = attempt.remainingMs;
     this.#registration = register(db, participant);
+    this.#notes = new BranchNotes(tx, this.#router, participant);
     this.#hooks = hooksAfter(attempt, this.#router.environment, (outcome) => this.#conclude(outcome));
     this.#beginning = this.#begin(hasOtherBranches);
     this.handle = this.#beginning.then(({ branch }) => branch.handle);
-    this.handle.catch((error: unknown) => (this.#failure = { error: noteConnectionError(error) }));
+    this.handle.catch((error: unknown) => (this.#failure = { error }));
   }
 
   /** A failed join fails the transaction even if the function caught the error. */
@@ -123,7 +126,7 @@ export class JoinedBranch {
     const name = spare?.name ?? newBranchName(participant.name, timeline, this.#router.environment);
     let branch: Branch | undefined;
     try {
-      branch = await participant.begin(name, this.#context(hasOtherBranches));
+      branch = await this.#notes.joining(() => participant.begin(name, this.#context(hasOtherBranches)));
       const identity = await participant.identity?.();
       confirmIdentity(this.#db, participant, identity);
       if (spare !== undefined && spare.identity !== identity) this.#retry('its pool leads to another database now.');
@@ -147,10 +150,10 @@ export class JoinedBranch {
   }
 
   async #conclude(outcome: Outcome): Promise<void> {
+    this.#notes.ended(outcome, this.#begun?.branch);
     // A `begin` that is still running sees the aborted signal and releases its own branch.
     if (this.#begun === null) return;
     const { name, branch, opened } = this.#begun;
-    noteSilence(outcome, branch);
     assert(!this.#isInCommit || this.#preparing !== null, 'a decision for a branch that was not prepared');
     const { cleanup, recovery, spares } = this.#registration;
     if (outcome.kind === 'committed' && this.#spare !== null) {
@@ -171,6 +174,7 @@ export class JoinedBranch {
         (ending) => ending === undefined || ending === decision,
         () => false,
       );
+    if (isFinished && decision === 'commit') this.#notes.committed();
     // The write of the open record must not overtake its deletion.
     const retire = (): void => (isFinished ? cleanup.add(name, decision, this.#queues) : recovery.takeOver(name));
     void opened.then(retire, retire);

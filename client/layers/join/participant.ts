@@ -1,6 +1,7 @@
 /** The interface between a transaction and another system that takes part in it. */
 import { boundedInteger, invalid } from '../../options.ts';
 import { DtpError, type ErrorCode } from '../../wire/errors.ts';
+import type { Trouble } from './driver-errors.ts';
 
 export type Decision = 'commit' | 'rollback';
 
@@ -39,6 +40,8 @@ export interface Participant<Handle = unknown> extends RecoveryOptions {
   readonly decides?: boolean | undefined;
   /** Recovery leaves a branch to an operator if its rollback cannot be proven. By default it rolls back and warns. */
   readonly isStrict?: boolean | undefined;
+  /** @internal The same object for a participant and for the wrappers around it. */
+  readonly unwrapped?: object;
   /**
    * How a deciding branch has ended, from any process. The answer must be durable and final: wait for a branch that can still commit,
    * abort it, or reject.
@@ -88,8 +91,10 @@ export interface Branch<Handle = unknown> {
   readonly session?: string | undefined;
   /** What `isCopy` and `outcome` need to tell the system in which the branch began from its copies. */
   readonly instance?: string | undefined;
-  /** @internal The participant, while it owes the branch an answer. It can be another object than the one that was joined. */
-  readonly awaited?: Pick<Participant, 'pending'> | undefined;
+  /** @internal Whether the participant owes the branch an answer. */
+  readonly isAwaited?: boolean;
+  /** @internal Takes the error of the failed transaction. Undefined unless that is due to the participant, and is no rejection. */
+  troubleOf?(error: unknown): Trouble | undefined;
   /** Of a deciding branch: whether the transaction should run again after this error of its function or of `finish`. */
   isTransient?(error: unknown): boolean;
   /** Called when the transaction's function has returned. Refuse further work, and throw if some is still running. */

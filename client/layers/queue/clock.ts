@@ -39,6 +39,7 @@ export class ClusterClock {
   #reading = { atMs: -Infinity, offsetMs: 0, errorMs: 0 };
   #confirmedAtMs = -Infinity;
   #distrustedAtMs = -Infinity;
+  #stampMs = -Infinity;
 
   constructor(router: Router) {
     this.#router = router;
@@ -64,6 +65,13 @@ export class ClusterClock {
     return this.#router.nowMs() - this.#distrustedAtMs < distrustMs
       ? Math.min(this.#ownMs, this.reportedMs)
       : this.reportedMs;
+  }
+
+  /** `calendarMs` moves back and forth a little with each observation. These times keep the order of the calls. */
+  stampMs(): number {
+    const nowMs = this.calendarMs;
+    const isSlightlyBehind = nowMs <= this.#stampMs && nowMs > this.#stampMs - toleranceMs;
+    return (this.#stampMs = isSlightlyBehind ? this.#stampMs + 0.001 : nowMs);
   }
 
   /** No delay that ends later has passed. */

@@ -12,6 +12,7 @@ import { errorText } from '../queue/error-text.ts';
 import { isExhausted, type Failure, type FailurePolicy } from '../queue/worker/failures.ts';
 import type { Job, JobRun, Unsuccessful } from '../queue/worker/job.ts';
 import { asCancellation } from '../queue/worker/lease.ts';
+import { noteUndone } from '../queue/rows/handler-origin.ts';
 import { setOrigin } from '../queue/rows/origin.ts';
 import { isA } from '../queue/worker/outage.ts';
 import { RetryLater } from '../queue/queue.ts';
@@ -27,6 +28,7 @@ import {
   possibleUndosField,
   queueOf,
   resultKey,
+  sagaKeys,
   stateKey,
   type SagaResult,
   type SagaState,
@@ -237,6 +239,7 @@ function store(tx: Transaction, saga: AnySaga, id: string, state: SagaState): vo
   const result: SagaResult =
     cause === undefined ? { status: 'completed', results } : { status: 'compensated', ...cause, ...doubts };
   tx.delete(stateKey(saga.name, id));
+  if (cause !== undefined) noteUndone(tx, sagaKeys(saga.name), state);
   tx.set(resultKey(saga.name, id), result, { expireInMs: saga.keepResultMs });
 }
 

@@ -6,7 +6,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
 import { editsOf } from '../queue/producer/edits.ts';
 import { enqueue } from '../queue/producer/enqueue.ts';
-import { handlerOriginOf, restoreMarkOf } from '../queue/rows/handler-origin.ts';
+import { handlerOriginOf, restoreMarkOf, startIdentityOf, type StartIdentity } from '../queue/rows/handler-origin.ts';
 import { originOfStart, subjectOf } from '../queue/rows/origin.ts';
 import { checkName, encodeMessage, type Queue } from '../queue/queue.ts';
 import { nextSerial, QueueKeys, shardOf } from '../queue/rows/rows.ts';
@@ -27,6 +27,8 @@ export interface SagaState {
   readonly job: string;
   /** Tells this saga from others that have had its id. Absent if 0.3.0 started it. */
   readonly serial?: string;
+  /** Set if a handler has started the saga outside `done`. See queue/rows/handler-origin.ts. */
+  readonly startedAs?: string;
   readonly input: Uint8Array;
   readonly startedAt: Date;
   /** The names of the steps at the start. A later version of the program may have others. */
@@ -124,21 +126,21 @@ export function startSaga(
     lastError: null,
     ...restoreMarkOf(tx),
   };
-  const start = (within: Transaction, serial = state.serial): void => {
-    within.set(stateKey(name, id), { ...state, serial, job: enqueue(within, db, queueOf(name), id) });
+  const start = (within: Transaction, derived?: StartIdentity): void => {
+    const own = derived && { serial: derived.identity, startedAs: derived.startedAs };
+    within.set(stateKey(name, id), { ...state, ...own, job: enqueue(within, db, queueOf(name), id) });
   };
   if (options.id === undefined) start(tx);
   else {
     const handlerOrigin = handlerOriginOf(tx, db, sagaKeys(name), subjectOf(given), given);
     const read = (within: Transaction): Promise<unknown[]> => within.getMany([stateKey(name, id), resultKey(name, id)]);
+    const prepare = startIdentityOf(handlerOrigin, { db, keys: sagaKeys(name) }, read);
     const apply = async (within: Transaction): Promise<void> => {
-      const identity = await handlerOrigin?.identity(within);
+      const derived = await prepare(within);
       if ((await read(within)).some((row) => row !== undefined)) return;
-      start(within, identity);
+      start(within, derived);
       await handlerOrigin?.noteUse(within);
     };
-    const prepare = (within: Transaction): Promise<unknown> =>
-      Promise.all([read(within), handlerOrigin?.identity(within)]);
     void editsOf(tx, db).add(tx, { prepare, apply });
   }
   return id;

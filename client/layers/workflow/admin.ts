@@ -346,10 +346,10 @@ async function* runsIn(
   for (const workflow of names) {
     const startsWith = [workflowKeys(workflow).family(list)];
     for (let from = {}, isFull = true; isFull;) {
-      const listing = db.list({ startsWith, ...from }, { keysOnly: true, limit: pageSize, at: 'now' });
-      const page = await listing.toArray();
+      const page = await db.list({ startsWith, ...from }, { keysOnly: true, limit: pageSize, at: 'now' }).toArray();
       const all = page.map(({ key }) => new RunRows(routerOf(db), { workflow, id: key[1] as string }));
-      const runs = await Promise.all(all.map((rows) => rows.read(readerAt(db, listing.at))));
+      // A run's row can be newer than the timestamp of the page.
+      const runs = await Promise.all(all.map((rows) => rows.read(readerAt(db, undefined))));
       for (const [i, run] of runs.entries())
         if (run !== undefined && run.endMs === undefined) yield { rows: all[i] as RunRows, run };
       isFull = page.length === pageSize;

@@ -7,6 +7,7 @@ import type { Handle } from '../handle.ts';
 import { clockOf } from '../queue/clock.ts';
 import { applyEdits } from '../queue/producer/edits.ts';
 import { shortened } from '../queue/error-text.ts';
+import { noteUndone } from '../queue/rows/handler-origin.ts';
 import { beside } from '../queue/rows/settings.ts';
 import { addSignal, cancelChild, finishedRun, unknownRun } from './requests.ts';
 import { childChannelOf, defaultKeepResultMs, labelOf, RunRows } from './rows.ts';
@@ -40,6 +41,7 @@ export async function endRun(
   const clock = clockOf(rows.router);
   tx.set(rows.listed('result'), result, { expireInMs: keepResultMs });
   tx.delete(rows.listed('state'));
+  if (result.status !== 'completed') noteUndone(tx, rows.queue, run);
   const due = await dueAfter({ clock, keys: rows.queue, signal: tx.attempt().signal }, keepResultMs);
   rows.enqueue(tx, { id: rows.id, purge: run.serial }, due);
   if (run.parent !== undefined) {

@@ -7,7 +7,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { editsOf } from '../queue/producer/edits.ts';
-import { handlerOriginOf, restoreMarkOf } from '../queue/rows/handler-origin.ts';
+import { handlerOriginOf, restoreMarkOf, startIdentityOf } from '../queue/rows/handler-origin.ts';
 import { originOfStart, subjectOf } from '../queue/rows/origin.ts';
 import { checkName } from '../queue/queue.ts';
 import { nextSerial } from '../queue/rows/rows.ts';
@@ -116,19 +116,19 @@ export function startWorkflow(
     return { id, started: Promise.resolve({ id, outcome: 'started' }) };
   }
   const handlerOrigin = handlerOriginOf(tx, db, rows.queue, subjectOf(start), start);
+  const prepare = startIdentityOf(handlerOrigin, { db, keys: rows.queue }, (within) => rows.read(within));
   const apply = async (within: Transaction): Promise<StartedWorkflow> => {
-    const derived = await handlerOrigin?.identity(within);
-    const fields = { serial: derived?.slice(0, fresh.length) ?? serial, ...common };
+    const derived = await prepare(within);
+    const own = derived && { serial: derived.identity.slice(0, fresh.length), startedAs: derived.startedAs };
+    const fields = { serial, ...own, ...common };
     if (!(await createIfFree(within, rows, bytes, fields))) return { id, outcome: 'dropped' };
     await handlerOrigin?.noteUse(within);
     return { id, outcome: 'started' };
   };
-  const prepare = (within: Transaction): Promise<unknown> =>
-    Promise.all([rows.read(within), handlerOrigin?.identity(within)]);
   return { id, started: editsOf(tx, db).add(tx, { prepare, apply }) };
 }
 
-type NewRun = Pick<Run, 'serial' | 'identity' | 'version' | 'parent' | 'keepResultMs' | 'wasRestored'>;
+type NewRun = Pick<Run, 'serial' | 'identity' | 'startedAs' | 'version' | 'parent' | 'keepResultMs' | 'wasRestored'>;
 
 /** Resolves to false if a run with the id is unfinished or still has its result. */
 export async function createIfFree(

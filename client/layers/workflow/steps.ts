@@ -5,14 +5,15 @@ import { tracingChannel } from 'node:diagnostics_channel';
 import { routerOf } from '../../router-of.ts';
 import { DtpError, type ErrorCode } from '../../wire/errors.ts';
 import { withPredictedResults } from '../calls/results.ts';
-import { nextMoment, noteGivenUp } from '../join/suspects.ts';
 import { isTransient, type Consumer } from '../queue/worker/consumer.ts';
 import { errorText } from '../queue/error-text.ts';
 import { withOrigin, type HandlerScope } from '../queue/rows/handler-origin.ts';
 import { digest, setOrigin } from '../queue/rows/origin.ts';
 import type { OwnerCheck } from '../queue/rows/round-owners.ts';
 import { AttemptRounds } from '../queue/rows/rounds.ts';
-import { attemptsUsedBy, codeOf, isA, isRefusal, looksLikeOutage, suspicionsAfter } from '../queue/worker/outage.ts';
+import type { LastFailure } from '../queue/rows/rows.ts';
+import { postponeMsMax } from '../queue/worker/failures.ts';
+import { isA, isClusterTimeout, verdictOn, type Verdict } from '../queue/worker/outage.ts';
 import { PermanentError, RetryLater } from '../queue/queue.ts';
 import { Superseded, type Change, type Changer, type Log } from './log.ts';
 import { owesUndo, type Pending } from './replay.ts';
@@ -25,6 +26,7 @@ import { doubledMs } from '../../wire/backoff.ts';
 
 export interface StepSettings {
   readonly maxAttempts: number;
+  readonly outageMs: number;
   readonly timeoutMs: number;
   readonly backoffMs: number;
   readonly backoffMaxMs: number;
@@ -105,11 +107,11 @@ export const backoffOf = (consumer: Consumer, { backoffMs, backoffMaxMs }: StepS
 /** A step that asks for a longer delay is waiting, and not just being retried. */
 export const longestRetryMs = ({ backoffMaxMs }: StepSettings): number => Math.max(backoffMaxMs, backoffMaxMsDefault);
 
-function kindOf(error: unknown, step: Pending): FailureKind {
+function kindOf(error: unknown, step: Pending, verdict: Verdict['kind']): FailureKind {
   if (isA(error, PermanentError)) return 'final';
-  // A signal to a full run waits for room, which repeats no effect.
-  if (isRefusal(error) && codeOf(error) !== 'overloaded') return 'counted';
-  if (step.kind === 'transaction' && looksLikeOutage(error)) return 'postponed';
+  // A participant's refusal of the program's settings needs a correction, however long that takes.
+  const isMisuse = isA(error, DtpError) && mistakes.includes(error.code) && error.code !== 'not-allowed';
+  if (verdict !== undefined && !isMisuse) return verdict === 'job' ? 'counted' : 'postponed';
   if (isA(error, DtpError)) {
     // `details.run`: the step has signalled a run that is unknown or finished.
     if (refusals.includes(error.code) || error.details['run'] !== undefined) return 'final';
@@ -139,7 +141,6 @@ export class StepAttempt {
   #willRepeat = false;
   /** The step's function may go on after the attempt was abandoned. */
   #hasReturned = false;
-  readonly #beganAt = nextMoment();
   readonly #record: { readonly startMs: number; readonly attempts: number };
   /** Node.js creates its signal on first use, which is the costly part. */
   readonly #controller = new AbortController();
@@ -176,23 +177,20 @@ export class StepAttempt {
     };
     return this.#log.commit(step, change, {
       timeoutMs: step.timeoutMs,
-      around: (commit) => this.#inContext(commit).then((committed) => (this.#noteRecovery(), committed)),
-      otherwise: (error) => this.#transactionFailure(error),
+      around: (commit) => this.#inContext(commit),
+      otherwise: (error) => this.#thrown(error),
     });
   }
 
-  #noteRecovery(): void {
-    const { attempts = 0, failures = 0 } = this.#earlier ?? {};
-    if (attempts > failures) this.#log.consumer.recoveredAt = nextMoment();
-  }
-
-  async #transactionFailure(error: unknown): Promise<Changer> {
-    const { consumer, run } = this.#log;
-    const kind = kindOf(error, this.#step);
-    if (kind !== 'postponed') return this.#failure(error, kind);
-    const attempt = { job: tokenOf(run, this.#step.label), beganAt: this.#beganAt };
-    const suspicions = await suspicionsAfter(consumer, error, attempt, this.#earlier?.suspicions);
-    return this.#failure(error, attemptsUsedBy(suspicions) > 0 ? 'counted' : kind, suspicions);
+  async #thrown(error: unknown): Promise<Changer> {
+    const { consumer } = this.#log;
+    const verdict = verdictOn(consumer, error, this.#earlier?.lastFailure, this.#settings.outageMs);
+    const isClusterDown = this.#step.kind !== 'transaction' && (await isClusterTimeout(consumer, error));
+    return this.#failure(
+      error,
+      kindOf(error, this.#step, isClusterDown ? 'outage' : verdict.kind),
+      verdict.lastFailure,
+    );
   }
 
   async #outside(): Promise<void> {
@@ -206,7 +204,7 @@ export class StepAttempt {
       }
     };
     const changer = await this.#inContext(() => this.#call()).then(recordResult, (error: unknown) =>
-      this.#failure(error, kindOf(error, this.#step)),
+      this.#thrown(error),
     );
     await this.#log.commit(this.#step, changer);
     if (!this.#willRepeat && (this.#knownRounds ?? this.#earlier?.idRounds) !== undefined) await this.#rounds.finish();
@@ -276,17 +274,16 @@ export class StepAttempt {
     return { end: endOf(this.#step, { ...this.#record, ...ending }) };
   }
 
-  #failure(thrown: unknown, kind: FailureKind, suspicions = 0): Changer {
+  #failure(thrown: unknown, kind: FailureKind, lastFailure?: LastFailure): Changer {
     if (this.#isAbandoned) throw new Superseded();
     const { consumer, rows } = this.#log;
     const step = this.#step;
     if (isA(thrown, RetryLater)) return this.#later(thrown);
     consumer.report(thrown, rows.id);
     const record = { ...this.#record, error: errorText(thrown) };
-    const failures = (this.#earlier?.failures ?? 0) + (attemptsUsedBy(suspicions) || Number(kind === 'counted'));
+    const failures = (this.#earlier?.failures ?? 0) + Number(kind === 'counted');
     const maxAttempts = step.isUndo ? Infinity : (step.maxAttempts ?? this.#settings.maxAttempts);
     if (!step.isUndo && (kind === 'final' || (kind === 'counted' && failures >= maxAttempts))) {
-      noteGivenUp(thrown);
       // A refusal proves only that its own attempt has had no effect.
       const mayHaveEffect = !isA(thrown, PermanentError) || this.#earlier?.error !== undefined || this.#wasInterrupted;
       return () => ({ end: endOf(step, { ...record, ...codeField(thrown) }, mayHaveEffect) });
@@ -294,16 +291,24 @@ export class StepAttempt {
     const awaitsOperator = kind === 'unstorable';
     const isUnlimited = kind === 'postponed' || maxAttempts === Infinity;
     const isStuck = awaitsOperator || kind === 'bug' || (isUnlimited && record.attempts >= stuckAfterAttempts);
-    const delayMs = awaitsOperator ? undefined : backoffOf(consumer, this.#settings, record.attempts);
+    const backoffMs = Math.min(
+      backoffOf(consumer, this.#settings, record.attempts),
+      kind === 'postponed' ? postponeMsMax : Infinity,
+    );
+    const delayMs = awaitsOperator ? undefined : backoffMs;
     return this.#retry(
-      { ...record, failures, suspicions, isStuck, awaitsOperator, ...(awaitsOperator && { tookEffect: true }) },
+      { ...record, failures, lastFailure, isStuck, awaitsOperator, ...(awaitsOperator && { tookEffect: true }) },
       delayMs,
     );
   }
 
   /** Counts no attempt. */
   #later({ delayMs, message }: RetryLater): Changer {
-    return this.#retry({ attempts: this.#record.attempts - 1, error: message, isStuck: false }, delayMs, true);
+    return this.#retry(
+      { attempts: this.#record.attempts - 1, error: message, isStuck: false, lastFailure: undefined },
+      delayMs,
+      true,
+    );
   }
 
   get #wasInterrupted(): boolean {

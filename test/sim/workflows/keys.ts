@@ -1,7 +1,7 @@
 /**
  * Two different effects never share an idempotency key, and one effect never gets two. One program runs on two unrelated databases at
  * the same simulated times, and again on a restore of each. Handlers fail or time out, workers die, and runs expire
- * so that their ids are used again.
+ * so that their ids are used again. A run or saga that a retry starts after an undone one is a new effect. After a completed one, it is not.
  */
 import assert from 'node:assert/strict';
 import type { Backup } from '../../../client/backup/backup.ts';
@@ -18,6 +18,11 @@ const [orders, mails] = [queue<string>('orders'), queue<string>('mails')];
 const settings = { concurrency: 4, leaseMs: 600, backoffMs: 1_100, backoffMaxMs: 1_100, onError() {} };
 const keepResultMs = 1_000;
 const schedule = { cron: '*/2 * * * * *', message: 'tick', missed: 'all' } as const;
+
+/** Counts the undone runs or sagas whose inputs differ only in their number. */
+const startsOf = (input: string): string[] => ['starts', input.replace(/ #\d+$/, '')];
+const numbered = async (tx: Transaction, input: string): Promise<string> =>
+  `${input} #${(await tx.get<number | undefined>(startsOf(input))) ?? 0}`;
 
 /** The service that all databases share. An effect is named after its database and its chain of causes. */
 class Service {
@@ -57,6 +62,7 @@ class Shop {
     this.#pay = workflow(
       'pay',
       async (wf, cause: string) => {
+        await wf.transaction('count', (tx) => tx.add(startsOf(cause), 1));
         await wf.step('pay', effect(`${cause}/pay`), { undo: effect(`${cause}/undo`) });
         await wf.transaction('mail', (tx) => tx.enqueue(mails, `${cause}/mail`));
         await wf.call('child', this.#refund, `${cause}/child`);
@@ -70,7 +76,10 @@ class Shop {
         {
           name: 'pay',
           action: (step) => effect(`${step.input}/pay`)(step),
-          compensate: (step) => effect(`${step.input}/compensate`)(step),
+          compensate(step) {
+            effect(`${step.input}/compensate`)(step);
+            return step.done((tx) => tx.add(startsOf(step.input), 1));
+          },
         },
         { name: 'ship', action: () => Promise.reject(new PermanentError('sold out')) },
       ],
@@ -125,13 +134,17 @@ class Shop {
     if (!this.#started.has(cause) && random.chance(0.4)) throw new RetryLater({ delayMs: 50 });
     this.#started.add(cause);
     // All jobs use the same ids, which are free again when a result has expired.
-    const startAll = (tx: Transaction, where: string, id: string | undefined): void => {
+    const startAll = async (tx: Transaction, where: string, id: string | undefined): Promise<void> => {
       tx.startWorkflow(where === 'done' ? this.#pay : this.#refund, `${cause}/${where} run`, { id });
-      tx.startSaga(this.#fees, `${cause}/${where} saga`, { id });
+      tx.startSaga(this.#fees, await numbered(tx, `${cause}/${where} saga`), { id });
       tx.enqueue(mails, `${cause}/${where} mail`, id === undefined ? {} : { id, deduplicateMs: keepResultMs });
     };
     await db.transaction((tx) => startAll(tx, 'handler', 'today'));
+    await db.transaction(async (tx) =>
+      tx.startWorkflow(this.#pay, await numbered(tx, `${cause}/undone run`), { id: `order of ${cause}` }),
+    );
     this.#effect(cause, job.idempotencyKey);
+    if (job.attempt <= 3 && random.chance(0.6)) throw new Error('not shipped yet');
     await job.done((tx) => startAll(tx, 'done', job.scheduledFor === undefined ? undefined : job.id));
   }
 

@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { jetStream, queue, saga, workflow } from '../../../client/index.ts';
+import { QueueKeys } from '../../../client/layers/queue/rows/rows.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { isEmpty, quiet, scenario, upTo } from './helpers.ts';
 
@@ -129,7 +130,7 @@ it('an interrupted purge says how many jobs it has cancelled', () =>
     await db.transaction((tx) => upTo(600).forEach((i) => tx.enqueue(jobs, i)));
     const controller = new AbortController();
     const purging = db.queues.purge(jobs, { signal: controller.signal }).catch((error) => error);
-    while ((await db.queues.status(jobs)).depth > 550) await sleep(1);
+    while ((await db.count(new QueueKeys(jobs).messages())) > 550) await sleep(1);
     controller.abort();
     const error = await purging;
     expect(error.definite).toBe(false);

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
-import { open, queue, RetryLater, workflow } from '../../../client/index.ts';
+import { open, PermanentError, queue, RetryLater, saga, workflow } from '../../../client/index.ts';
 import { digest } from '../../../client/layers/queue/rows/origin.ts';
 import { deleteAbandonedReceipts } from '../../../client/layers/queue/rows/receipts.ts';
 import { AttemptRounds } from '../../../client/layers/queue/rows/rounds.ts';
@@ -39,6 +39,52 @@ it('gives a retried job its keys again, although the expired run has not been de
     await db.work(jobs, handler, { ...quiet, backoffMs: 1_200, backoffMaxMs: 1_200 }).idle();
     expect(keys).toEqual([keys[0], keys[0], keys[0]]);
   }));
+
+it.each([
+  ['run', 'job'],
+  ['run', 'step'],
+  ['run', 'dead letter'],
+  ['run', 'crashed job'],
+  ['saga', 'job'],
+])('gives a %s new keys and step ids if a retried %s starts it after an undone one', (what, starter) =>
+  withRun(async ({ db, cluster, start, work, sleep, until }) => {
+    const [keys, ids] = [[], []];
+    const charge = (step) => void (keys.push(step.idempotencyKey), ids.push(step.uniqueId ?? step.id));
+    const ship = () => (keys.length < 3 ? Promise.reject(new PermanentError('sold out')) : undefined);
+    const brief = { keepResultMs: 1_000 };
+    const run = workflow('order', (wf) => wf.step('charge', charge).then(() => wf.step('ship', ship)), brief);
+    const fixed = saga(
+      'order',
+      Object.entries({ charge, ship }).map(([name, action]) => ({ name, action })),
+      brief,
+    );
+    const handlerIn = (own) => async () => {
+      await own.transaction((tx) =>
+        what === 'run' ? tx.startWorkflow(run, null, { id: 'a' }) : tx.startSaga(fixed, null, { id: 'a' }),
+      );
+      await sleep(1_500);
+      if (starter === 'crashed job') cluster.crashClient(own);
+      throw new Error('not shipped yet');
+    };
+    const settings = { ...quiet, backoffMs: 10, leaseMs: 600, maxAttempts: starter === 'dead letter' ? 1 : 10 };
+    work(run);
+    db.runSaga(fixed, quiet);
+    if (starter === 'step')
+      work(
+        workflow('starter', (wf) => wf.step('start', handlerIn(db))),
+        settings,
+      );
+    await (starter === 'step' ? start('starter') : db.enqueue(jobs, null, { id: 'j' }));
+    for (const count of [1, 2, 3, 4]) {
+      const own = await cluster.connect();
+      own.work(jobs, handlerIn(own), settings);
+      await until(async () => keys.length >= count || (await db.queues.retry(jobs, 'j').then(() => false)));
+      if (starter === 'crashed job') await sleep(1_700);
+    }
+    // The third has completed, so the fourth repeats it.
+    for (const seen of [keys, ids]) expect([new Set(seen).size, seen[3]]).toEqual([3, seen[2]]);
+  }),
+);
 
 it.each(['job', 'step'])('begins a round with RetryLater after a failed attempt of a %s has started a run', (kind) =>
   withRun(async ({ db, start, work, until }) => {

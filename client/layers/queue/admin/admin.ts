@@ -26,7 +26,7 @@ function keysOf(queue: QueueName | string): QueueKeys {
 const attemptFields: readonly string[] = [
   'failures',
   'outages',
-  'suspicions',
+  'lastFailure',
   'batchMax',
   'lostLeases',
   'excusedLeases',

@@ -10,7 +10,7 @@ import type { LimitedHandle } from '../limited.ts';
 import type { Located } from '../rows/locate.ts';
 import { gapIdPrefix, kindOf, lanesOf, positionAt, readHeads, timeOf } from '../rows/rows.ts';
 import type { Blockage, Envelope, LaneName, Place, QueueKeys, QueueLimit, Settings } from '../rows/rows.ts';
-import { withHistory } from '../rows/scan.ts';
+import { presentOf, withHistory } from '../rows/scan.ts';
 import type { StoredSchedule } from '../producer/schedules.ts';
 
 export interface QueueStatus {
@@ -145,7 +145,14 @@ function warningsOf({ settings, schedules, hasRelay }: ControlState, oldWorkers:
 }
 
 export function readStatus(db: LimitedHandle<unknown>, keys: QueueKeys, countUpTo: number): Promise<QueueStatus> {
-  return withHistory(db, async (at) => statusAt(db, keys, await readControl(db, keys, at), countUpTo));
+  const present = async (): Promise<number> => {
+    const settings = await db.get<Settings | undefined>(keys.control('settings'));
+    const lanes = lanesOf(settings).map((lane) => keys.lane(lane));
+    return presentOf(db, [keys.control(), ...lanes, ...keys.chainedShards(), keys.dead(), keys.stuck()], db.limit());
+  };
+  return withHistory(db, async (at) =>
+    statusAt(db, keys, await readControl(db, keys, at ?? (await present())), countUpTo),
+  );
 }
 
 /** Each lane is counted by itself, because a range over several families has to visit all partitions. */

@@ -54,6 +54,13 @@ export interface AttemptError {
   readonly stack?: string;
 }
 
+/** Present if the previous attempt at a job or step has failed. The times are the cluster's. See worker/outage.ts. */
+export interface LastFailure {
+  readonly atMs: number;
+  /** If it was an unclear failure of a joined system: the first of those in a row. */
+  readonly unclearSinceMs?: number;
+}
+
 /** See rounds.ts. */
 export interface Rounds {
   /** How often the handler has started a saga or run, and then thrown `RetryLater`. No id has a higher round. */
@@ -109,8 +116,7 @@ export interface Envelope extends Rounds {
   readonly failures?: number;
   /** Attempts that failed because the cluster or a joined database was unavailable. */
   readonly outages?: number;
-  /** See `Suspicions` in worker/outage.ts. */
-  readonly suspicions?: number;
+  readonly lastFailure?: LastFailure;
   /** The largest batch in which the job may run, after a larger one did not fit into a transaction. */
   readonly batchMax?: number;
   readonly lostLeases?: number;
@@ -306,6 +312,11 @@ export class QueueKeys {
   /** Shows that a transaction has committed, until the receipt with this serial is confirmed. */
   proof(serial: string): Parts {
     return [this.family('proof', shardOf(serial)), serial];
+  }
+
+  /** Counts the runs or sagas that a handler has started with this identity, and that have not completed. */
+  undone(identity: string): Parts {
+    return [this.family('undone', shardOf(identity)), identity];
   }
 
   chain(orderBy: string): Parts {

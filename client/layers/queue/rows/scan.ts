@@ -1,7 +1,9 @@
-/** Reads of a queue that can take longer than the nodes keep history. */
+/** Reads of a queue that span several ranges, or can take longer than the nodes keep history. */
 import type { Key } from '../../../keys/keys.ts';
+import type { OperationOptions } from '../../../options.ts';
+import { marksOf } from '../../../ranges/marks.ts';
 import type { Row } from '../../../ranges/rows.ts';
-import type { Conditions } from '../../../ranges/selector.ts';
+import type { Conditions, Selector } from '../../../ranges/selector.ts';
 import { routerOf } from '../../../router-of.ts';
 import { DtpError } from '../../../wire/errors.ts';
 import type { Handle } from '../../handle.ts';
@@ -32,6 +34,15 @@ export async function* pagesOf<Value = Envelope>(
     rest = { ...selector, [reverse ? 'end' : 'after']: page.at(-1)?.key };
     await nextTurn();
   }
+}
+
+/** The timestamp of a list includes the acknowledged writes of its own range only. This one includes those of all these ranges. */
+export async function presentOf(
+  db: Handle<unknown>,
+  ranges: readonly Selector[],
+  options: OperationOptions,
+): Promise<number> {
+  return Math.max(...(await marksOf(routerOf(db), ranges, options)).map(({ at }) => at));
 }
 
 /** Repeats the read at the timestamp of a snapshot if it outlasts the history. A snapshot has a cost to all writers. */

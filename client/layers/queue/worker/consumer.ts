@@ -7,7 +7,6 @@ import { doubledMs } from '../../../wire/backoff.ts';
 import type { Timer } from '../../../wire/environment.ts';
 import { DtpError } from '../../../wire/errors.ts';
 import type { Handle } from '../../handle.ts';
-import type { Moment } from '../../join/suspects.ts';
 import type { Transaction } from '../../transaction.ts';
 import { clockOf, type ClusterClock } from '../clock.ts';
 import { errorText } from '../error-text.ts';
@@ -36,8 +35,6 @@ export class Consumer {
   readonly clock: ClusterClock;
   /** The end of the last backoff that this consumer has started, in the cluster's time. */
   retryDueAt = 0;
-  /** When a job or step last succeeded after an outage. */
-  recoveredAt: Moment = 0;
   readonly #onError: ErrorListener | undefined;
   readonly #ending = new AbortController();
   readonly #context = new AsyncResource('DTP_CONSUMER');

@@ -1,14 +1,13 @@
 /** Dead letters as the application sees them, and its hook for new ones. */
 import { invalid } from '../../../options.ts';
 import { decodeValue } from '../../../wire/values/values.ts';
-import { nextMoment } from '../../join/suspects.ts';
 import type { Transaction } from '../../transaction.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { errorText } from '../error-text.ts';
 import { withOrigin } from '../rows/handler-origin.ts';
 import { identityOf } from '../rows/origin.ts';
-import { isRefusal, looksLikeOutage, suspicionsAfter } from './outage.ts';
-import { attemptsOf, idOf, isRestoredJob, timeOf, type AttemptError, type Envelope } from '../rows/rows.ts';
+import { isRefusal, verdictOn } from './outage.ts';
+import { attemptsOf, idOf, isRestoredJob, timeOf, type AttemptError, type Envelope, type LastFailure } from '../rows/rows.ts';
 
 export interface DeadLetter {
   /** The id that `enqueue` returned. */
@@ -44,12 +43,14 @@ const roundsMax = 3;
 export class DeadLetterHook {
   readonly #consumer: Consumer;
   readonly #listener: DeadLetterListener | undefined;
-  /** By serial. */
-  readonly #errors = new Map<string, unknown[]>();
+  readonly #outageMs: number;
+  /** By serial. `errors` are those that count. */
+  readonly #failed = new Map<string, { readonly errors: readonly unknown[]; readonly lastFailure: LastFailure }>();
 
-  constructor(consumer: Consumer, listener: DeadLetterListener | undefined) {
+  constructor(consumer: Consumer, outageMs: number, listener: DeadLetterListener | undefined) {
     if (listener !== undefined && typeof listener !== 'function') throw invalid('onDeadLetter', 'a function', listener);
     this.#consumer = consumer;
+    this.#outageMs = outageMs;
     this.#listener = listener;
   }
 
@@ -58,11 +59,11 @@ export class DeadLetterHook {
     const listener = this.#listener;
     if (listener === undefined) return undefined;
     const { serial } = envelope;
-    const errors = this.#errors.get(serial) ?? [];
+    const errors = this.#failed.get(serial)?.errors ?? [];
     let isRunning = false;
     tx.attempt().afterOutcome((outcome) => {
-      if (outcome.kind === 'committed') this.#errors.delete(serial);
-      if (outcome.kind === 'failed') void this.#noteFailure(serial, outcome.error, isRunning);
+      if (outcome.kind === 'committed') this.#failed.delete(serial);
+      if (outcome.kind === 'failed') void this.#noteFailure(envelope, outcome.error, isRunning);
     });
     if (errors.length >= roundsMax) return new Error('onDeadLetter did not commit', { cause: errors.at(-1) });
     isRunning = true;
@@ -77,11 +78,12 @@ export class DeadLetterHook {
     return undefined;
   }
 
-  async #noteFailure(serial: string, error: unknown, isInListener: boolean): Promise<void> {
-    const errors = this.#errors.get(serial) ?? [];
-    const counts = looksLikeOutage(error)
-      ? (await suspicionsAfter(this.#consumer, error, { job: serial, beganAt: nextMoment() }, errors.length)) > 0
-      : isInListener || isRefusal(error) || !isTransient(error);
-    if (counts) this.#errors.set(serial, [...errors.slice(-roundsMax), error]);
+  async #noteFailure(envelope: Envelope, error: unknown, isInListener: boolean): Promise<void> {
+    // The hooks of the listener's branches come after this one, and they make the notes on the error.
+    await Promise.resolve();
+    const { errors = [], lastFailure: previous = envelope.lastFailure } = this.#failed.get(envelope.serial) ?? {};
+    const { kind, lastFailure } = verdictOn(this.#consumer, error, previous, this.#outageMs);
+    const counts = kind === undefined ? isInListener || isRefusal(error) || !isTransient(error) : kind === 'job';
+    this.#failed.set(envelope.serial, { errors: counts ? [...errors.slice(-roundsMax), error] : errors, lastFailure });
   }
 }

@@ -1,22 +1,23 @@
 /** What happens to a message whose handler failed or whose worker died: another attempt, or a dead letter. */
-import { noteGivenUp } from '../../join/suspects.ts';
+import { without } from '../../../wire/without.ts';
 import type { Transaction } from '../../transaction.ts';
 import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { DeadLetterHook, type DeadLetterListener } from './dead-letters.ts';
 import { errorText, stackOf } from '../error-text.ts';
 import { interruptionBy, isTagged } from './lease.ts';
-import { isA, type Suspicions } from './outage.ts';
+import { isA, verdictOn, type Verdict } from './outage.ts';
 import { put, putInLane } from '../rows/place.ts';
 import { PermanentError, RetryLater } from '../queue.ts';
 import { release } from './release.ts';
 import { advanceChain, retireId, unmarkStuck } from '../rows/remove.ts';
-import { crashesOf, readHeads, type AttemptError, type Envelope, type Place } from '../rows/rows.ts';
+import { crashesOf, readHeads, type AttemptError, type Envelope, type LastFailure, type Place } from '../rows/rows.ts';
 import { claimedVersion, isSuccessor, startSuccessor } from '../rows/successors.ts';
 import { doubledMs } from '../../../wire/backoff.ts';
 
 export interface RetrySettings {
   readonly maxAttempts: number;
+  readonly outageMs: number;
   readonly maxLostLeases: number;
   readonly backoffMs: number;
   readonly backoffMaxMs: number;
@@ -35,12 +36,8 @@ export interface Failure {
 
 export interface Fault {
   /** What a failed attempt is due to. `other` is for example a schema that refuses the message, or a saga's missing step. */
-  readonly kind: 'job' | 'outage' | 'other';
-  /** 2 if the previous failure was taken for an outage, and has turned out to be the job's too. */
-  readonly attempts?: number;
-  readonly suspicions?: Suspicions;
-  /** The error that has raised them. */
-  readonly suspected?: unknown;
+  readonly kind: NonNullable<Verdict['kind']> | 'other';
+  readonly lastFailure: LastFailure;
 }
 
 /** Decides within the transaction that records the failure. Sagas have a policy of their own. */
@@ -58,7 +55,7 @@ export const retryThenDeadLetter: FailurePolicy = (_tx, failure, { maxAttempts }
 
 const errorsKept = 10;
 /** A postponed job waits for a repair or a deployment, and should run soon after it. */
-const postponeMsMax = 60_000;
+export const postponeMsMax = 60_000;
 /** Ends the marker of a stuck message if a worker that does not know such markers has finished it. */
 const stuckMarkerMs = 3_600_000;
 
@@ -71,7 +68,7 @@ export class Failures {
   readonly #policy: FailurePolicy;
 
   constructor(consumer: Consumer, settings: RetrySettings, policy: FailurePolicy, onDeadLetter?: DeadLetterListener) {
-    this.#hook = new DeadLetterHook(consumer, onDeadLetter);
+    this.#hook = new DeadLetterHook(consumer, settings.outageMs, onDeadLetter);
     this.#consumer = consumer;
     this.#settings = settings;
     this.#policy = policy;
@@ -80,6 +77,10 @@ export class Failures {
   /** Whether one more crash makes the message a dead letter. It must then run alone. One crash never proves a job guilty. */
   isOnLastChance(envelope: Envelope): boolean {
     return crashesOf(envelope) >= Math.max(1, this.#settings.maxLostLeases - 1);
+  }
+
+  verdictOn(error: unknown, { lastFailure }: Envelope): Verdict {
+    return verdictOn(this.#consumer, error, lastFailure, this.#settings.outageMs);
   }
 
   /** Does nothing if the claim has ended, so it can be repeated. `forRetry` gives the fields that a `RetryLater` stores. */
@@ -94,14 +95,16 @@ export class Failures {
     const { failures = 0, outages = 0 } = claim.envelope;
     // A workflow's message can start below 0, which shortens the backoff in workers of 0.4.0.
     const postponements = Math.max(0, claim.envelope.postponements ?? 0);
-    const { attempts = 1, suspicions = 0 } = fault;
     const isAtFault = fault.kind === 'job';
+    // An interrupted action runs again even if its saga is aborted, so an abort would wait for the end of an unclear failure.
+    const isInterrupted =
+      fault.kind === 'outage' || (fault.kind === 'other' && isA(thrown, Error) && isTransient(thrown));
     const counts = isAtFault
-      ? { failures: failures + attempts, postponements: 0, ...(attempts > 1 && { outages: Math.max(0, outages - 1) }) }
+      ? { failures: failures + 1, postponements: 0 }
       : {
           postponements: postponements + 1,
-          ...(fault.kind === 'outage' && { outages: outages + 1, ...interruptionBy(claim.lease) }),
-          ...(isA(thrown, Error) && isTransient(thrown) && interruptionBy(claim.lease)),
+          ...(fault.kind !== 'other' && { outages: outages + 1 }),
+          ...(isInterrupted && interruptionBy(claim.lease)),
         };
     const kind = !isAtFault ? 'postponed' : isA(thrown, PermanentError) ? 'final' : 'counted';
     return db.transaction(async (tx) => {
@@ -110,15 +113,20 @@ export class Failures {
       if (isSuccessor(entry.value, claim)) return startSuccessor(tx, router, keys, claim, entry.value);
       unmarkStuck(tx, keys, claim.envelope);
       if (isA(thrown, RetryLater))
-        return this.#retry(tx, claim, { ...claim.envelope, ...(await forRetry(tx)) }, thrown.delayMs);
+        return this.#retry(
+          tx,
+          claim,
+          { ...without(claim.envelope, 'lastFailure'), ...(await forRetry(tx)) },
+          thrown.delayMs,
+        );
       if (claim.envelope.isGap === true) return this.#retry(tx, claim, claim.envelope, 0);
-      const failure = this.#failure({ ...claim.envelope, ...counts, suspicions }, thrown, kind);
-      if (await this.#gaveUp(tx, claim, failure)) return noteGivenUp(fault.suspected);
+      const failure = this.#failure({ ...claim.envelope, ...counts, lastFailure: fault.lastFailure }, thrown, kind);
+      if (await this.#gaveUp(tx, claim, failure)) return;
       if (!isAtFault) tx.set(keys.stuck(claim.envelope.serial), true, { expireInMs: stuckMarkerMs });
       const { backoffMs, backoffMaxMs } = this.#settings;
       const delayMs = doubledMs(
         backoffMs * (1 + this.#consumer.random() / 4),
-        isAtFault ? failures + attempts - 1 : postponements,
+        isAtFault ? failures : postponements,
         isAtFault ? backoffMaxMs : Math.min(backoffMaxMs, postponeMsMax),
       );
       await this.#retry(tx, claim, failure.envelope, delayMs);

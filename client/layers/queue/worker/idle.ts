@@ -5,6 +5,7 @@ import { wallMsOf } from '../../../wire/instants.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { limitOf } from '../queue.ts';
 import { kindOf, lanesOf, timeOf, type Settings } from '../rows/rows.ts';
+import { presentOf } from '../rows/scan.ts';
 
 const pollMsMin = 10;
 const pollMsMax = 250;
@@ -40,16 +41,19 @@ export async function untilIdle(
 /** Reads all lanes at one timestamp, because a job can enqueue another as it ends. */
 async function hasWork(consumer: Consumer, limit: OperationOptions): Promise<boolean> {
   const { db, keys, router } = consumer;
-  const list = db.list<Settings>(keys.control('settings'), limit);
-  const [settings] = await list.toArray();
-  const at = list.at as number;
+  const settingsAt = async (at?: number): Promise<Settings | undefined> =>
+    (await db.list<Settings>(keys.control('settings'), { ...limit, at }).toArray())[0]?.value;
+  const ranges = lanesOf(await settingsAt()).map((lane) => keys.lane(lane));
+  const at = await presentOf(db, [keys.control(), ...ranges], limit);
+  // A job may have moved its work to a new priority meanwhile.
+  const settings = await settingsAt(at);
   // After `db.skip`, a test expects the jobs of the schedules that have come due.
   const hasSkipped = (router.settings.embedded?.time?.skippedMs ?? 0) > 0;
-  if (hasSkipped && settings?.value.paused !== true) {
+  if (hasSkipped && settings?.paused !== true) {
     const schedules = await db.list<{ nextAt: number }>(keys.control('schedule'), { ...limit, at }).toArray();
     if (schedules.some(({ value }) => value.nextAt <= router.wallMsAt(at))) return true;
   }
-  const lanes = lanesOf(settings?.value);
+  const lanes = lanesOf(settings);
   const firsts = await Promise.all(
     lanes.map((lane) => db.list(keys.lane(lane), { ...limit, at, limit: 1, keysOnly: true }).toArray()),
   );

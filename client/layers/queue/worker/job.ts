@@ -4,7 +4,7 @@ import type { Timer } from '../../../wire/environment.ts';
 import { DtpError } from '../../../wire/errors.ts';
 import type { Transaction } from '../../transaction.ts';
 import type { Claim } from './claims.ts';
-import { nextMoment, unansweredIn } from '../../join/suspects.ts';
+import { noteOn } from '../../join/trouble.ts';
 import { noEffects, type Completions, type Effects } from './completion.ts';
 import type { Consumer } from './consumer.ts';
 import type { Failures, Fault } from './failures.ts';
@@ -12,16 +12,7 @@ import { isCancellation, jobCancelled, leaseLost } from './lease.ts';
 import { keepingScopes, withOrigin } from '../rows/handler-origin.ts';
 import { causeOfJobs, identityOf, ownerOf, type Cause, type Start } from '../rows/origin.ts';
 import { AttemptRounds } from '../rows/rounds.ts';
-import {
-  clusterAnswers,
-  attemptsUsedBy,
-  codeOf,
-  isA,
-  isRefusal,
-  isTimeout,
-  looksLikeOutage,
-  suspicionsAfter,
-} from './outage.ts';
+import { clusterAnswers, codeOf, isA, isClusterTimeout, isRefusal } from './outage.ts';
 import { Progress } from './progress.ts';
 import { decodeMessage, RetryLater, type Queue } from '../queue.ts';
 import { attemptsOf, idOf, isRestoredJob, timeOf, type Envelope } from '../rows/rows.ts';
@@ -116,7 +107,8 @@ export class JobRun<Message> {
   /** Whether a failure at this point is the job's own. Otherwise the job is postponed, however often that happens. */
   #isAtFault = true;
   #failedCommit: unknown;
-  readonly #beganAt = nextMoment();
+  /** The last outage of a joined system that the function of `done` has met. */
+  #outage: unknown;
   /** The id that `onError` gets. */
   subject: string;
   /** Stored in the message if the attempt ends with `RetryLater`. */
@@ -173,7 +165,7 @@ export class JobRun<Message> {
 
   /**
    * From here on, an error or a timeout postpones the job. For handlers that belong to this library. With the error of a commit, the
-   * job is at fault after all if that error is specific to it.
+   * job is at fault after all if that error counts.
    */
   postponeOnError(failedCommit?: unknown): void {
     this.#isAtFault = false;
@@ -261,15 +253,12 @@ export class JobRun<Message> {
     this.#isOver = true;
     this.#timer?.cancel();
     void this.#progress?.clear();
-    if (failure === undefined) {
-      if ((this.claim.envelope.outages ?? 0) > 0) consumer.recoveredAt = nextMoment();
-      return this.#finishRounds();
-    }
+    if (failure === undefined) return this.#finishRounds();
     const isIntended = isA(failure.error, RetryLater) || [failure.error, this.#abortedBy].some(isCancellation);
     if (!isIntended) consumer.report(failure.error, this.subject);
     if (this.#state === 'completed') return this.#finishRounds();
     this.#state = 'failed';
-    const fault = await (failure.isAtFault ? this.#faultOf(failure.error) : this.#faultOfCommit());
+    const fault = failure.isAtFault ? await this.#faultOf(failure.error) : this.#faultOfCommit();
     const forRetry = async (tx: Transaction): Promise<Partial<Envelope>> => ({
       ...this.forRetry,
       ...(!this.staysInRound && (await this.#rounds.end(tx))),
@@ -290,23 +279,18 @@ export class JobRun<Message> {
   }
 
   async #faultOf(error: unknown): Promise<Fault> {
-    if (looksLikeOutage(error)) return this.#inquire(error);
+    const { kind, lastFailure } = this.#context.failures.verdictOn(error, this.claim.envelope);
+    if (kind !== undefined) return { kind, lastFailure };
     // A worker with the definition that is in force can do the job.
-    if (codeOf(error) === 'space-outdated') return { kind: 'other' };
-    const isClusterDown = isTimeout(error) && !this.#isRevoked && !(await clusterAnswers(this.consumer));
-    return { kind: isClusterDown ? 'outage' : 'job' };
+    if (codeOf(error) === 'space-outdated') return { kind: 'other', lastFailure };
+    const isClusterDown = !this.#isRevoked && (await isClusterTimeout(this.consumer, error));
+    return { kind: isClusterDown ? 'outage' : 'job', lastFailure };
   }
 
-  async #faultOfCommit(): Promise<Fault> {
-    if (isRefusal(this.#failedCommit)) return { kind: 'job' };
-    return unansweredIn(this.#failedCommit) === undefined ? { kind: 'other' } : this.#inquire(this.#failedCommit);
-  }
-
-  async #inquire(suspected: unknown): Promise<Fault> {
-    const { serial, suspicions: before } = this.claim.envelope;
-    const suspicions = await suspicionsAfter(this.consumer, suspected, { job: serial, beganAt: this.#beganAt }, before);
-    const attempts = attemptsUsedBy(suspicions);
-    return attempts > 0 ? { kind: 'job', attempts, suspicions, suspected } : { kind: 'outage', suspicions };
+  #faultOfCommit(): Fault {
+    const error = this.#failedCommit;
+    const { kind = 'other', lastFailure } = this.#context.failures.verdictOn(error, this.claim.envelope);
+    return { kind: isRefusal(error) ? 'job' : noteOn(error) === undefined ? 'other' : kind, lastFailure };
   }
 
   /** Decodes a message or a saga's input. Another version of the program may have a schema that accepts it. */
@@ -327,7 +311,9 @@ export class JobRun<Message> {
       const waitsForCluster = this.#state === 'completing' && !(await this.#hangsInEffects());
       if (this.#isOver) return;
       if (waitsForCluster) return this.#startTimer(fail);
-      const error = new DtpError('deadline-exceeded', `The handler did not finish within timeoutMs (${timeoutMs}).`);
+      const message = `The handler did not finish within timeoutMs (${timeoutMs}).`;
+      const isDelayed = this.#state === 'completing' && this.#outage !== undefined;
+      const error = new DtpError('deadline-exceeded', message, {}, isDelayed ? { cause: this.#outage } : undefined);
       fail(error);
       this.#abort(error);
     };
@@ -420,6 +406,9 @@ export class JobRun<Message> {
       for (const run of runs) run.#effectsRunning++;
       try {
         return await fn(tx);
+      } catch (error) {
+        if (noteOn(error)?.trouble === 'outage') for (const run of runs) run.#outage = error;
+        throw error;
       } finally {
         for (const run of runs) run.#effectsRunning--;
       }

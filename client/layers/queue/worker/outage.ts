@@ -1,6 +1,8 @@
-/** Tells the failures of the cluster or a joined database from those of a job. */
+/** Tells the failures of the cluster or a joined system from those of a job, by the table under "Outages" in docs/queues.md. */
 import { DtpError, type ErrorCode } from '../../../wire/errors.ts';
-import { isSpecificToJob, unansweredIn, type Inquiry } from '../../join/suspects.ts';
+import { noteOn } from '../../join/trouble.ts';
+import { PermanentError } from '../queue.ts';
+import type { LastFailure } from '../rows/rows.ts';
 import type { Consumer } from './consumer.ts';
 
 const outageCodes: readonly (ErrorCode | undefined)[] = [
@@ -30,36 +32,39 @@ export const codeOf = (error: unknown): ErrorCode | undefined => (isA(error, Dtp
 /** Whether the call has waited for a key that is held until a joined database reports its decision. */
 export const metHeldKey = (error: unknown): boolean => isA(error, DtpError) && error.details['held'] !== undefined;
 
-/** The error has the code of an outage, but a running system has refused the request, and may do so every time. */
+/** The error has the code of an outage, but it reports a limit that the request may meet every time. */
 export const isRefusal = (error: unknown): boolean => isA(error, DtpError) && error.details['outage'] === false;
 
-export function looksLikeOutage(error: unknown): boolean {
-  if ((outageCodes.includes(codeOf(error)) && !isRefusal(error)) || metHeldKey(error)) return true;
-  const unanswered = unansweredIn(error);
-  // A timeout counts for a job as long as the cluster answers, wherever the time was spent.
-  return unanswered !== undefined && !isTimeout(unanswered);
+export interface Verdict {
+  /**
+   * `outage` never counts towards `maxAttempts`. An unclear failure of a joined system is `unclear` while it does not count, and then
+   * `job`. Undefined for all other errors.
+   */
+  readonly kind: 'outage' | 'unclear' | 'job' | undefined;
+  /** To be stored for the next attempt. */
+  readonly lastFailure: LastFailure;
 }
 
-/**
- * How many failures of a job or step in a row have looked like an outage, although the participant was serving others. An outage that
- * has just ended leaves the same picture once. So the first such failure counts only when a second confirms it.
- */
-export type Suspicions = number;
-
-/** The number of attempts that the latest of those failures uses up. */
-export const attemptsUsedBy = (suspicions: Suspicions): number => (suspicions < 2 ? 0 : suspicions === 2 ? 2 : 1);
-
-/** Takes an error that looks like an outage, and resolves to 0 if it is one. Never rejects. */
-export async function suspicionsAfter(
-  consumer: Consumer,
+export function verdictOn(
+  { clock, keys }: Consumer,
   error: unknown,
-  { job, beganAt }: Pick<Inquiry, 'job' | 'beganAt'>,
-  before: Suspicions = 0,
-): Promise<Suspicions> {
-  const sleep = (ms: number): ReturnType<Consumer['timer']> => consumer.timer(ms);
-  const inquiry = { job, beganAt, recoveredAt: consumer.recoveredAt, nowMs: consumer.router.nowMs(), sleep };
+  previous: LastFailure | undefined,
+  outageMs: number,
+): Verdict {
+  const atMs = clock.stampMs();
+  const verdict = (kind: Verdict['kind']): Verdict => ({ kind, lastFailure: { atMs } });
+  if (isA(error, PermanentError)) return verdict(undefined);
+  if (metHeldKey(error)) return verdict('outage');
+  const note = noteOn(error);
+  if (note === undefined)
+    return verdict(outageCodes.includes(codeOf(error)) && !isRefusal(error) ? 'outage' : undefined);
   // A commit with an unknown outcome may have succeeded.
-  return codeOf(error) !== 'outcome-unknown' && (await isSpecificToJob(error, inquiry)) ? before + 1 : 0;
+  if (note.trouble === 'outage' || codeOf(error) === 'outcome-unknown') return verdict('outage');
+  if (note.trouble === 'timeout' && keys.feature === 'queue') return verdict(undefined);
+  const unclearSinceMs = previous?.unclearSinceMs ?? atMs;
+  const servesOthers = (note.othersCommittedAtMs ?? -Infinity) > (previous?.atMs ?? Infinity);
+  const counts = servesOthers || Math.max(0, atMs - unclearSinceMs) >= outageMs;
+  return { kind: counts ? 'job' : 'unclear', lastFailure: { atMs, unclearSinceMs } };
 }
 
 /** The cause can be an outage, a held key, or slow code of the application. */
@@ -73,6 +78,10 @@ export function clusterAnswers({ db, keys }: Consumer): Promise<boolean> {
     () => false,
   );
 }
+
+/** Whether a call ran out of time because the cluster is down. Never rejects. */
+export const isClusterTimeout = async (consumer: Consumer, error: unknown): Promise<boolean> =>
+  isTimeout(error) && !(await clusterAnswers(consumer));
 
 /** Whether a transaction of the queue's own ran out of time because of its keys, while others can proceed. */
 export async function isBlockage(consumer: Consumer, error: unknown): Promise<boolean> {

@@ -18,6 +18,11 @@ export interface WorkOptions {
    */
   maxAttempts?: number | undefined;
   /**
+   * How long a job or step waits while a joined system fails without rejecting its request, for example with status 500, and commits
+   * no other job of this process. Further failures then count towards `maxAttempts`. By default a day; `Infinity` for no limit.
+   */
+  outageMs?: number | undefined;
+  /**
    * After this many of its workers died or hung, the last while it ran alone, a job becomes a dead letter, a saga compensates, and a
    * workflow's run is stuck until its next try. By default 5.
    */
@@ -63,6 +68,7 @@ export const workOptionNames: Record<keyof WorkOptions, true> = {
   leaseMs: true,
   timeoutMs: true,
   maxAttempts: true,
+  outageMs: true,
   maxLostLeases: true,
   backoffMs: true,
   backoffMaxMs: true,
@@ -80,6 +86,7 @@ export function graceMsOf(options: StopOptions): number {
 export function retrySettingsOf(options: WorkOptions): RetrySettings {
   return {
     maxAttempts: limitOf('maxAttempts', options.maxAttempts ?? 10),
+    outageMs: limitOf('outageMs', options.outageMs ?? 86_400_000, 0),
     maxLostLeases: limitOf('maxLostLeases', options.maxLostLeases ?? 5),
     backoffMs: checkRange('backoffMs', options.backoffMs ?? 1_000, 0, yearMs),
     backoffMaxMs: checkRange('backoffMaxMs', options.backoffMaxMs ?? 3_600_000, 0, yearMs),

@@ -1,0 +1,113 @@
+/** Which failures of real databases use up the attempts of a job or step, also through ORMs. See "Outages" in docs/queues.md. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { openSqlite } from '../../bench/participants/deciders.ts';
+import { open } from '../../client/index.ts';
+import { mysql } from '../../client/participants/mysql.ts';
+import { postgres } from '../../client/participants/postgres.ts';
+import { sqlite } from '../../client/participants/sqlite.ts';
+import { requireLibrary } from '../libraries.ts';
+import { giveUps } from '../unit/queues/give-ups.ts';
+import { useOrms } from './orm-servers.ts';
+
+const setUp = useOrms();
+const failuresMax = 2;
+
+/** Runs `book` until it has failed twice, and resolves to whether a failure has counted. */
+async function counts(book, { kind = 'job', timeoutMs = 60_000, ...options } = {}) {
+  const db = await open(':memory:', { timeoutMs });
+  onTestFinished(() => db.close());
+  let failures = 0;
+  const settings = { maxAttempts: 1, backoffMs: 1, onError: () => void failures++, ...options };
+  const givenUp = await giveUps[kind](
+    db,
+    ['a'],
+    async (tx) => void (failures < failuresMax && (await book(tx))),
+    settings,
+  );
+  expect(failures).toBeGreaterThan(0);
+  return givenUp.length > 0;
+}
+
+const rowOf = async (book): Promise<string> =>
+  (await counts(book)) ? 'rejection' : (await counts(book, { outageMs: 0 })) ? 'unclear' : 'outage';
+
+const statements = {
+  postgres: {
+    'SELEC 1': 'rejection',
+    'SELECT * FROM missing': 'rejection',
+    'INSERT INTO accounts (id) VALUES (10)': 'rejection',
+    "DO $$ BEGIN RAISE EXCEPTION USING ERRCODE = 'SOLD0'; END $$": 'rejection',
+    'SET TRANSACTION READ ONLY; DELETE FROM accounts': 'unclear',
+    'SELECT pg_cancel_backend(pg_backend_pid()), pg_sleep(5)': 'unclear',
+    'SELECT pg_terminate_backend(pg_backend_pid())': 'unclear',
+  },
+  mysql: {
+    'SELEC 1': 'rejection',
+    'SELECT * FROM missing': 'rejection',
+    'INSERT INTO accounts (id) VALUES (10)': 'rejection',
+    'INSERT INTO accounts (n) VALUES (1)': 'rejection',
+    "SIGNAL SQLSTATE 'SOLD0'": 'rejection',
+    "SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1290": 'unclear',
+    'KILL CONNECTION_ID()': 'unclear',
+  },
+};
+
+describe.each(['postgres', 'mysql'])('%s', (dialect) => {
+  it.each(Object.entries(statements[dialect]))('takes the failure of %s for: %s', async (text, expected) => {
+    const { participant } = await setUp('Kysely', dialect);
+    expect(await rowOf(async (tx) => (await tx.join(participant)).query(text))).toBe(expected);
+  });
+
+  it.each([
+    [{ database: 'dropped' }, 'unclear'],
+    [{ user: 'stranger', password: 'wrong' }, 'unclear'],
+  ])('takes a login with %j for: %s', async (wrong, expected) => {
+    const login = { ...(await setUp('Kysely', dialect)).login, ...wrong };
+    const pool =
+      dialect === 'mysql' ? (await import('mysql2/promise')).createPool(login) : new (requireLibrary('pg').Pool)(login);
+    onTestFinished(() => pool.end());
+    const participant = (dialect === 'mysql' ? mysql : postgres)(pool, { name: dialect });
+    expect(await rowOf((tx) => tx.join(participant))).toBe(expected);
+  });
+});
+
+it('waits for the lock of a table in MariaDB, as behind ALTER TABLE', async () => {
+  const { participant, pool } = await setUp('Kysely', 'mysql');
+  const holder = await pool.getConnection();
+  onTestFinished(() => holder.destroy());
+  await holder.query('LOCK TABLES accounts WRITE');
+  const book = async (tx) => (await tx.join(participant)).query('DELETE FROM accounts');
+  expect(await counts(book, { kind: 'transaction step', timeoutMs: 3_000, outageMs: 0 })).toBe(false);
+});
+
+it.each(['Knex', 'Sequelize', 'TypeORM', 'Prisma', 'Drizzle', 'Kysely'])(
+  'sees through the errors of %s',
+  async (name) => {
+    const orm = await setUp(name, 'postgres');
+    const insert = async (tx) => orm.insert(await orm.on(await tx.join(orm.participant)), 'ann');
+    const beforeInsert = (code: string) =>
+      orm.elsewhere(`CREATE OR REPLACE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN ${code}; END $$`);
+    await beforeInsert("RAISE 'sold out'");
+    await orm.elsewhere('CREATE TRIGGER fail BEFORE INSERT ON authors EXECUTE FUNCTION fail()');
+    onTestFinished(() => orm.elsewhere('DROP TRIGGER fail ON authors'));
+    expect(await rowOf(insert)).toBe('rejection');
+    await beforeInsert('PERFORM pg_cancel_backend(pg_backend_pid()), pg_sleep(5)');
+    expect(await rowOf(insert)).toBe('unclear');
+  },
+);
+
+it.each([
+  ['INSERT INTO items VALUES (NULL)', 'rejection'],
+  ['SELECT * FROM missing', 'rejection'],
+  ['PRAGMA max_page_count = 1; INSERT INTO items VALUES (zeroblob(1000000))', 'unclear'],
+])('takes the failure of %s in SQLite for: %s', async (text, expected) => {
+  const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-outages-'));
+  const file = openSqlite(requireLibrary.resolve('better-sqlite3'), path.join(directory, 'shop'));
+  onTestFinished(() => (file.close(), rmSync(directory, { recursive: true })));
+  file.exec('CREATE TABLE items (data NOT NULL)');
+  const shop = sqlite(file, { name: 'shop' });
+  expect(await rowOf(async (tx) => (await tx.join(shop)).exec(text))).toBe(expected);
+});
