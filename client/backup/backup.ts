@@ -62,6 +62,11 @@ export class Backup {
     this.chain = [...(base?.chain ?? []), this];
   }
 
+  /** Whether a release before 0.6.0 has stored all of it. */
+  get isBefore060(): boolean {
+    return /^0\.[1-5]\./.test(this.manifest.release);
+  }
+
   get id(): string {
     return this.manifest.id;
   }

@@ -12,7 +12,7 @@ import { types } from 'node:util';
 import { isInDefinedTenant, tenantOf, type SelectedTenant } from '../keys/tenant-selector.ts';
 import { isAnyWatched, runWatched, reportWrite, unwatch, type Watched } from './self-conflict.ts';
 import { Attempt, type AttemptOwner, type Outcome } from './attempt.ts';
-import { Call, type Obstacle } from '../connection/call.ts';
+import { Call, type Delay, type Obstacle } from '../connection/call.ts';
 import type { CallSubject } from '../connection/call-trace.ts';
 import { Commit, pauseMs, type Committer } from './commit.ts';
 import type { Reservation } from './reservation.ts';
@@ -186,12 +186,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     else this.#conclude({ kind: 'failed', error }, () => this.fail(error));
   }
 
-  protected override get lastFailure(): unknown {
-    return this.#losses.cause;
-  }
-
-  protected override get remark(): string {
-    return this.#losses.remark(this.#attempts);
+  protected override get delay(): Delay {
+    return { remark: this.#losses.remark(this.#attempts), cause: this.#losses.cause };
   }
 
   protected release(): void {

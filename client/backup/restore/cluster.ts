@@ -96,15 +96,16 @@ export async function restoreCluster(
   if (options.pauseWork === true) await requestPause(cluster);
   const pauseWork = options.pauseWork === true || (await isPauseRequested(cluster));
   const isLastState = await planLastState(cluster, backup);
+  const source = { ...(isLastState && { isLastState }), ...(backup.isBefore060 && { hasUnsortedIds: true }) };
   const onLoaded = async (verified: Loaded): Promise<void> => {
-    const loaded = { ...verified, ...(isLastState && { isLastState }) };
+    const loaded = { ...verified, ...source };
     await restoreSpaceRecords(cluster, contents.spaceRecords);
     await recordOrigin(cluster, backup, { ...options, ...contents, pauseWork, loaded });
   };
   const restored = await restoreRows(cluster, backup, {
     ...options,
     pauseWork,
-    isLastState,
+    ...source,
     hasLedger: contents.hasLedger,
     onLoaded,
   });

@@ -1,18 +1,16 @@
 /** The rows of a backup as a restore writes them. */
 import { discardedRow } from '../../formats/holds.ts';
 import { recordToRestore } from '../../layers/join/restored.ts';
-import { valueToRecover, valueToRestore } from '../../layers/queue/rows/restored.ts';
+import { valueToRecover, valueToRestore, type Source } from '../../layers/queue/rows/restored.ts';
 import { isHoldKey, isInHoldRange } from '../../wire/placement/hold-range.ts';
 import { isSameValue, type Pair, type Row, type Rows } from '../rows.ts';
 
-export const restoredValue = ({ key, version, value }: Row, isLastState = false): Row['value'] =>
-  valueToRestore(key, version, recordToRestore(key, value), isLastState);
+export const restoredValue = ({ key, version, value }: Row, source: Source): Row['value'] =>
+  valueToRestore(key, version, recordToRestore(key, value), source);
 
-export interface RowOptions {
+export interface RowOptions extends Source {
   /** The cluster's feature level allows discarded rows. By default true. */
   readonly keepsDiscarded?: boolean;
-  /** See `Picked.isLastState`. */
-  readonly isLastState?: boolean;
 }
 
 export interface RowToRestore extends Row {
@@ -26,7 +24,7 @@ export interface RowToRestore extends Row {
  */
 export async function* rowsToRestore(
   rows: Rows,
-  { keepsDiscarded = true, isLastState }: RowOptions,
+  { keepsDiscarded = true, ...source }: RowOptions,
   onOmitted?: (row: Row) => void,
 ): AsyncGenerator<RowToRestore[]> {
   for await (const batch of rows) {
@@ -38,7 +36,7 @@ export async function* rowsToRestore(
     }
     if (kept.length === 0) continue;
     yield kept.map((row) => {
-      const value = restoredValue(row, isLastState);
+      const value = restoredValue(row, source);
       return value === row.value ? row : { ...row, value, original: row };
     });
   }

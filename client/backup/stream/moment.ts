@@ -20,9 +20,10 @@ const restoresIn = (legs: readonly Leg[]): Loaded[] => legs.flatMap(({ to }) => 
 
 /** The row as these restores have left it. */
 function afterRestores(row: Row, restores: readonly Loaded[]): Row {
-  for (const { version, expiredMs, isLastState } of restores) {
+  for (const restore of restores) {
+    const { version, expiredMs } = restore;
     const isDropped = !isTupleKey(row.key) || (dueMsOf(row.value, row.version) ?? Infinity) <= expiredMs;
-    row = { key: row.key, version, value: isDropped ? null : restoredValue(row, isLastState) };
+    row = { key: row.key, version, value: isDropped ? null : restoredValue(row, restore) };
   }
   return row;
 }
@@ -42,6 +43,11 @@ export class Moment extends Backup {
     this.#base = base;
     this.#legs = legs;
     this.#changes = new Sorter(() => base.folder.scratch(), later);
+  }
+
+  /** A later release may have continued the series. Since 0.6.0, the start of a run describes the clock. */
+  override get isBefore060(): boolean {
+    return this.#base.isBefore060 && this.#legs.every(({ branch }) => branch.start?.clock === undefined);
   }
 
   /** Reads and checks the changes. Those of a transaction share a version, so none is taken in part. */

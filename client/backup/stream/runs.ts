@@ -1,5 +1,6 @@
 /** The small files that describe a run: how it began, and its last heartbeat (docs/how-backups-work.md). */
 import type { ClockNote } from '../../formats/clock-notes.ts';
+import type { Source } from '../../layers/queue/rows/restored.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { EncryptedFolder } from '../encrypted-folder.ts';
 import { unlessDamaged } from '../fault.ts';
@@ -19,15 +20,13 @@ export interface Cut {
 }
 
 /** What a restore did to the rows. */
-export interface Loaded {
+export interface Loaded extends Source {
   /** The restored database had exactly those rows at this version. */
   readonly at: Version;
   /** The version that they got. */
   readonly version: Version;
   /** Rows that had expired by this time were left out. */
   readonly expiredMs: number;
-  /** See `Picked.isLastState`. */
-  readonly isLastState?: boolean;
 }
 
 export interface Link extends Cut {

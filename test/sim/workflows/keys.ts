@@ -1,7 +1,7 @@
 /**
  * Two different effects never share an idempotency key, and one effect never gets two. One program runs on two unrelated databases at
  * the same simulated times, and again on a restore of each. Handlers fail or time out, workers die, and runs expire
- * so that their ids are used again. A run or saga that a retry starts after an undone one is a new effect. After a completed one, it is not.
+ * so that their ids are used again. A run or saga that a retry starts is a new effect only if the earlier one was undone.
  */
 import assert from 'node:assert/strict';
 import type { Backup } from '../../../client/backup/backup.ts';

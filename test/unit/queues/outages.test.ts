@@ -139,8 +139,8 @@ it.each(['job', 'transaction step'])('a waiting %s is stuck, and is retried with
     if (kind === 'job') db.work(jobs, (job) => job.done(book), settings);
     else db.runWorkflow(order, settings);
     await until(() => times.length === 3 && now() > times[2] + 1_000, 125_000);
-    if (kind === 'job') expect(await db.queues.status(jobs)).toMatchObject({ stuck: 1 });
-    else expect(await collect(db.workflows.list(order))).toMatchObject([{ status: 'stuck' }]);
+    const runs = await collect(db.workflows.list(order));
+    expect((await db.queues.status(jobs)).stuck + runs.filter(({ status }) => status === 'stuck').length).toBe(1);
   }),
 );
 

@@ -56,9 +56,12 @@ export function identityOfOccurrence(worker: Worker, id: string, scheduledFor: n
   return digest(queue, id);
 }
 
-function orderOf({ scheduledFor, origin, originOrder, serial }: Envelope): string | undefined {
-  if (scheduledFor !== undefined) return orderPrefixAt(scheduledFor);
-  return origin === undefined ? orderPrefixOf(serial) : originOrder;
+/** A job of 0.5.0 has none, because the runs that it starts must get their former ids. */
+function orderOf(queue: string, envelope: Envelope): string | undefined {
+  const { scheduledFor, origin, originOrder, serial } = envelope;
+  if (scheduledFor === undefined) return originOrder ?? (origin === undefined ? orderPrefixOf(serial) : undefined);
+  const hasSeed = identityOf(queue, envelope) !== digest(queue, idOf(envelope));
+  return hasSeed ? orderPrefixAt(scheduledFor) : undefined;
 }
 
 export interface Worker {
@@ -99,12 +102,15 @@ export function causeOfJobs(
         warn(consumer, start, "In a batch, start it with { id: job.id }, or in the job's own done.");
       else warnOnce(consumer, batchMessageText(consumer));
       common ??= digest(...envelopes.map(causeOf).sort());
-      return { identity: `${common}\0${subject}`, order: orderOf(envelopes[0] as Envelope) };
+      return { identity: `${common}\0${subject}`, order: orderOf(consumer.keys.name, envelopes[0] as Envelope) };
     }
     // A job that another job has enqueued again has a new generated id. A saga's keys depend on its id, unlike those of a run.
     if (start?.feature === 'saga' && owner.origin !== undefined && subject.includes(owner.serial))
       warn(consumer, start, 'Its id contains the generated id of the job. Enqueue that job with an id.');
-    return { identity: `${causeOf(owner)}\0${subject.replaceAll(owner.serial, '\0job')}`, order: orderOf(owner) };
+    return {
+      identity: `${causeOf(owner)}\0${subject.replaceAll(owner.serial, '\0job')}`,
+      order: orderOf(consumer.keys.name, owner),
+    };
   };
 }
 

@@ -9,26 +9,27 @@ import { isFeatureKey } from '../../../wire/placement/feature-range.ts';
 import { decodeValue, encodeValue } from '../../../wire/values/values.ts';
 import { isMessageFamily, isRestoredJob, isScheduleKey, type Envelope } from './rows.ts';
 
-/** The value to restore for a row of a backup. It is the same object unless the row is one of those. */
-export const valueToRestore = (key: Key, version: Version, value: Value, isLastState = false): Value =>
-  marked(key, version, value, { newClusters: 1, isLastState });
-
-/** The same within one cluster. Other messages may get no mark, so this one must keep its place among them. */
-export const valueToRecover = (key: Key, version: Version, value: Value): Value =>
-  marked(key, version, value, { newClusters: 0, isLastState: false });
-
-interface Marking {
-  readonly newClusters: number;
+/** What a restore knows of the state that it restores. */
+export interface Source {
   /** The original database was closed in this state, so no work has gone further there. */
-  readonly isLastState: boolean;
+  readonly isLastState?: boolean;
+  /** A release before 0.6.0 has stored it. Only that tells its jobs from those of 0.6.0, whose runs get ids that sort by time. */
+  readonly hasUnsortedIds?: boolean;
 }
 
-function marked(key: Key, version: Version, value: Value, marking: Marking): Value {
+/** The value to restore for a row of a backup. It is the same object unless the row is one of those. */
+export const valueToRestore = (key: Key, version: Version, value: Value, source: Source = {}): Value =>
+  marked(key, version, value, 1, source);
+
+/** The same within one cluster. Other messages may get no mark, so this one must keep its place among them. */
+export const valueToRecover = (key: Key, version: Version, value: Value): Value => marked(key, version, value, 0, {});
+
+function marked(key: Key, version: Version, value: Value, newClusters: number, source: Source): Value {
   if (value === null || !isFeatureKey(key)) return value;
   try {
     const parts = decodeKey(key);
-    if (isMessageFamily(parts[0])) return messageToRestore(value, version, marking);
-    if (marking.isLastState) return value;
+    if (isMessageFamily(parts[0])) return messageToRestore(value, version, newClusters, source);
+    if (source.isLastState === true) return value;
     if (isProgressKey(parts)) return progressToRestore(value);
     return isScheduleKey(parts) ? scheduleToRestore(value) : value;
   } catch {
@@ -51,13 +52,17 @@ export function isSignOfLife({ key, value }: { readonly key: Key; readonly value
   return hasWorkers && (parts[0] as unknown[])[3] === 'control' && parts[1] === 'lease';
 }
 
-function messageToRestore(value: Uint8Array, version: Version, { newClusters, isLastState }: Marking): Uint8Array {
+function messageToRestore(value: Uint8Array, version: Version, newClusters: number, source: Source): Uint8Array {
   const envelope = decodeValue(value) as Envelope | null;
   if (typeof envelope?.serial !== 'string') return value;
   const [times, committed] = envelope.restored ?? [0, envelope.committed ?? version];
   const order = [times + newClusters, committed] as const;
-  const hasNotRun = isLastState && !isRestoredJob(envelope);
-  return encodeValue({ ...envelope, restored: hasNotRun ? [...order, true] : order } satisfies Envelope);
+  const hasNotRun = source.isLastState === true && !isRestoredJob(envelope);
+  return encodeValue({
+    ...envelope,
+    ...(source.hasUnsortedIds === true && { originOrder: '' }),
+    restored: hasNotRun ? [...order, true] : order,
+  } satisfies Envelope);
 }
 
 /** The key of a `Run` or a `SagaState`. */

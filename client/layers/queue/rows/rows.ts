@@ -94,7 +94,7 @@ export interface Envelope extends Rounds {
   readonly deduplicateMs?: number;
   /** Present if a schedule or a job's transaction enqueued the message. See origin.ts. */
   readonly origin?: string;
-  /** The `order` of that origin. */
+  /** The `order` of that origin. A restore makes it empty in the jobs of 0.5.0, which have none. */
   readonly originOrder?: string;
   readonly priority?: number;
   /** The end of a delay or backoff, in the cluster's time. It replaces `runAt`. */
