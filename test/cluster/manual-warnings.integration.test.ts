@@ -78,6 +78,7 @@ function preludeOf(code: string): string {
     `const login = { host: '127.0.0.1', port: ${servers.ports.postgres}, user: 'postgres', username: 'postgres', database: 'postgres' };`,
     ...(hasDatabase(code) ? [] : [`globalThis.db = await (await import('dtp-cluster')).open('given', ${backup});`]),
     ...(code.includes("['stock', 17]") ? ["await db.set(['stock', 17], 5);"] : []),
+    ...(code.includes('db.ledger.') ? ["await db.ledger.add(['entry']);"] : []),
     ...Object.entries(declarations).flatMap(([name, value]) =>
       declared.includes(`${name}: `) ? `globalThis.${name} = ${value};` : [],
     ),

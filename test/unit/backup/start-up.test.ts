@@ -8,6 +8,7 @@ import path from 'node:path';
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest';
 import { DiskFolder } from '../../../client/backup/disk-folder.ts';
 import { Catalog } from '../../../client/backup/stream/catalog.ts';
+import { Stream } from '../../../client/backup/stream/stream.ts';
 import { open, type Database } from '../../../client/index.ts';
 
 const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
@@ -130,6 +131,17 @@ it('a handle without the option warns once if no backup stores its writes', asyn
     ),
   ).toBe(1);
   expect(await warningsOf((db) => db.backup(backup.target, { continuous: true }).then(() => write(db)))).toBe(0);
+});
+
+it('a handle without the option warns of a write between the last upload and the end of close', async () => {
+  const writer = await opened(at('closing'), { backup: { target: at('closing-series') } });
+  const worker = await opened(at('closing'));
+  await writer.set('a', 1);
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  vi.spyOn(Stream.prototype, 'checkFiles').mockImplementation(async () => void (await worker.set('a', 2)));
+  onTestFinished(() => void vi.restoreAllMocks());
+  await writer.close();
+  expect(warn.mock.calls.map((call: unknown[]) => call[2])).toEqual(['DTP_BACKUP_NOT_STORED']);
 });
 
 it('a handle without the option warns while another handle waits for a series that was taken over', async () => {
