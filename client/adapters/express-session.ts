@@ -1,8 +1,8 @@
 /** A session store for express-session. */
 import session, { type SessionData } from 'express-session';
+import { warnOfError } from '../wire/warnings.ts';
 import { Items, type AdapterOptions, type DatabaseSource } from './items.ts';
 import { checkAdapterOptions } from './options.ts';
-import { warnOfError } from '../wire/warnings.ts';
 
 export interface SessionStoreOptions extends AdapterOptions {
   /** How long an unused session is kept if its cookie has no expiry. The default is one day. */

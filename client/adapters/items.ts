@@ -1,8 +1,8 @@
 /** The items of caches and session stores: any string as a name, a time to live, and calls that keep their order. */
 import { createHash } from 'node:crypto';
 import type { Database, Expiry, KeyPart, Selector } from '../index.ts';
-import { deleting } from './deleting.ts';
 import { emitWarning } from '../wire/warnings.ts';
+import { deleting } from './deleting.ts';
 
 /** Adapters never close it. */
 export type DatabaseSource = Database | PromiseLike<Database>;

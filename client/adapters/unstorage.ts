@@ -1,9 +1,9 @@
 /** A driver for unstorage, the storage of Nuxt and Nitro. */
 import type { Driver, StorageValue } from 'unstorage';
 import { open, type OpenOptions } from '../index.ts';
+import { emitWarning } from '../wire/warnings.ts';
 import { Items, LazyDatabase, type AdapterOptions, type DatabaseSource } from './items.ts';
 import { checkAdapterOptions } from './options.ts';
-import { emitWarning } from '../wire/warnings.ts';
 
 export interface DriverOptions extends AdapterOptions {
   /** The default time to live, in seconds as everywhere in unstorage. Without it, items do not expire. */

@@ -21,7 +21,7 @@ async function opened(options = {}): Promise<Database> {
 function withWork() {
   const backup = { target: fs.mkdtempSync(path.join(directory, 'series-')), onError() {} };
   const fill = (db: Database) =>
-    db.transaction((tx) => Promise.all([tx.startWorkflow(order, null, { id: 'waiting' }), tx.enqueue(orders, null)]));
+    db.transaction((tx) => [tx.startWorkflow(order, null, { id: 'waiting' }), tx.enqueue(orders, null)]);
   return { backup, fill };
 }
 
