@@ -48,8 +48,10 @@ export class MeasuredDistances implements Distances, Measured {
     return this.#all.leadersOf(coordinators);
   }
 
-  update(flush: Delay): void {
-    this.#report(this.#self, flush);
+  update([lowMs, highMs]: Delay): void {
+    // The quickest recent flush of an uneven disk varies by chance, and calls would follow it from node to node.
+    const meanMs = this.#records.get(this.#self)?.condition.flushMs ?? 0;
+    this.#report(this.#self, [lowMs, Math.max(highMs, meanMs)]);
     this.#records.forEach(({ session }, node) => session !== null && this.#report(node, session.distance));
   }
 

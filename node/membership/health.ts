@@ -147,6 +147,12 @@ export class MemberHealth {
     return id === topology.self ? store.diskHealth.flushLatency.meanMs : this.#conditionOf(id).flushMs;
   }
 
+  /** The same on this node or on half of the others. A commit needs them even if this node's disk is quick. */
+  get usualFlushMs(): number {
+    const othersMs = this.typicalMs((_, id) => this.flushLatencyMsOf(id));
+    return Math.max(othersMs, this.flushLatencyMsOf(this.#options.topology.self));
+  }
+
   isAnotherOverloaded(id: string): boolean {
     return this.#options.topology.serving.some((other) => {
       const { isOverloaded, ownFault } = this.#conditionOf(other);
@@ -241,9 +247,7 @@ export class MemberHealth {
     const { isRejecting, journalMs, tableMs, lastFlushMs } = store.diskHealth.writes;
     const { readMs } = store.cold.pages.loader;
     const isQuick = Math.max(journalMs, tableMs, lastFlushMs, readMs) <= knobs.late.msMin;
-    const typicalMs = isQuick
-      ? 0
-      : this.typicalMs((_, id) => Math.max(this.flushMsOf(id) ?? 0, this.flushLatencyMsOf(id)));
+    const typicalMs = isQuick ? 0 : this.typicalMs(({ delays }, id) => delays.get(id)?.[1] ?? 0);
     const limitMs = lateAfterMs(typicalMs, this.#conditionOf(topology.self).isOverloaded);
     // A slice of a checkpoint can have megabytes, and gets only a part of a saturated disk. Votes do not wait for it. If
     // the table really hangs, the load fills the overlay, and the store refuses writes.
@@ -277,8 +281,10 @@ export class MemberHealth {
     let typicalMs = pauses.totalMs - this.#pausedMs > knobs.late.msMin / 2 ? Infinity : undefined;
     this.#pausedMs = pauses.totalMs;
     let complaints: Map<string, UnhealthyMember> | undefined;
+    const { usualFlushMs } = this;
     for (const node of topology.active) {
       const record = peers.records.of(node);
+      record.usualFlushMs = usualFlushMs;
       if (record.delayMs > knobs.late.msMin)
         typicalMs ??= this.typicalMs(({ roundTripMs }, id) => roundTripMs - peers.records.of(id).distanceMs);
       if (node !== topology.self) record.verdict = verdictOf(record, typicalMs ?? 0, acknowledgeMs);

@@ -27,6 +27,7 @@ export class PeerRecord implements PeerFacts {
   usualRoundTripMs = Number.POSITIVE_INFINITY;
   /** From this node's prepare to the member's vote. */
   votes = new VoteTimes();
+  usualFlushMs = 0;
   lagMs = 0;
   connectedAtMs = 0;
   acknowledgedAtMs = 0;

@@ -17,6 +17,8 @@ export interface PeerFacts {
   readonly distanceMs: number;
   /** How much longer than that its heartbeats take now. */
   readonly delayMs: number;
+  /** The latency of a flush on the disks of this node and most others. */
+  readonly usualFlushMs: number;
   /** How long it has left an outcome unacknowledged that a majority has acknowledged. */
   readonly lagMs: number;
   /** The longest time without any acknowledgement, since the lag was last within its limit. */
@@ -57,9 +59,12 @@ export function acknowledgeMsOf(timing: { readonly recoveryDelayMs: number; read
   return Math.max(knobs.lag.shareOfRecoveryDelay * timing.recoveryDelayMs, knobs.lag.ticksMin * timing.tickIntervalMs);
 }
 
-/** A standing queue looks like distance, so distance at most doubles the limit. */
-export function lagLimitMs({ distanceMs }: PeerFacts, acknowledgeMs: number): number {
-  return acknowledgeMs + Math.min(acknowledgeMs, distanceMs);
+/**
+ * A standing queue looks like distance, so distance adds at most `acknowledgeMs`. If all disks are uneven, each replica is
+ * sometimes the last by a long flush.
+ */
+export function lagLimitMs({ distanceMs, usualFlushMs }: PeerFacts, acknowledgeMs: number): number {
+  return acknowledgeMs + Math.min(acknowledgeMs, distanceMs) + knobs.late.factor * usualFlushMs;
 }
 
 /** A paused replica is silent and then catches up. A slow one keeps acknowledging, and still falls behind. */

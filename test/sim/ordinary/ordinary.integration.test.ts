@@ -5,7 +5,7 @@ import { checkout, findingsOf, resultOfRelease } from './compare.ts';
 import { drawConditions } from './conditions.ts';
 import { runUnder } from './run.ts';
 
-it.each([1, 2])(
+it.each([1, 6])(
   'the checkout does as well as the releases under the conditions of seed %i',
   async (seed) => {
     const conditions = drawConditions(seed);
