@@ -81,11 +81,16 @@ function isLight({ account, cost }: Work): boolean {
   return account.waiting === 0 && (account.running + 1) * cost <= knobs.admission.reserveCost;
 }
 
+function giveUp(ticket: Ticket): void {
+  ticket.state = 'hopeless';
+  ticket.account.hopeless++;
+}
+
 export class Gate {
   readonly window = new DelayWindow(knobs.admission.queueMs);
   readonly counters = { delayed: 0, refused: 0 };
   readonly #options: GateOptions;
-  readonly #queue = new FairQueue<Ticket>((ticket) => (ticket.state = 'hopeless'));
+  readonly #queue = new FairQueue<Ticket>(giveUp);
   /** Waiting and hopeless tickets, the oldest first. */
   readonly #waiting = new Set<Ticket>();
   /** In no order. A set would cost each request noticeably more. */
@@ -111,7 +116,7 @@ export class Gate {
   /** Under load, a request is started only with this much time left. Queues may double, but the latency of flushes does not. */
   get neededMs(): number {
     const { delayMs, flushMs, steadyTargetMs } = this.window;
-    return Math.min(delayMs + Math.max(0, delayMs - 2 * flushMs), 3 * steadyTargetMs);
+    return Math.min(delayMs + Math.max(0, delayMs - knobs.window.latencyFactor * flushMs), 3 * steadyTargetMs);
   }
 
   get longestWaitMs(): number {
@@ -190,6 +195,7 @@ export class Gate {
     const { state, slot } = ticket;
     if (state === 'ended') return;
     ticket.state = 'ended';
+    if (state === 'hopeless') ticket.account.hopeless--;
     if (state !== 'running') return this.#countWaiting(ticket, -1);
     const last = this.#running.pop() as Ticket;
     last.runningIndex = ticket.runningIndex;
@@ -220,7 +226,7 @@ export class Gate {
     const nowMs = this.#options.nowMs();
     this.#isServingDue = false;
     this.#queue.serve(nowMs, 3 * this.window.delayMs, (ticket) => {
-      if (ticket.deadlineAtMs - nowMs < this.neededMs) ticket.state = 'hopeless';
+      if (ticket.deadlineAtMs - nowMs < this.neededMs) giveUp(ticket);
       else if (this.window.admits(ticket.cost, ticket.deadlineAtMs - nowMs)) {
         this.#countWaiting(ticket, -1);
         this.#run(ticket, nowMs);
