@@ -24,6 +24,12 @@ const returnAfterFailuresMs = 40_000;
 
 const isLoad = ({ fault }: Plan['injections'][number]): boolean => load.some(({ name }) => name === fault);
 
+/** The writes before the faults are of new keys, which need no page of a cold table. Later ones wait for this on average. */
+function pageLoadMs({ conditions }: Plan): number {
+  const latency = conditions.disk.coldTable?.load;
+  return latency === undefined ? 0 : latency.baseMs + latency.jitterMs / 2 + latency.tailChance * latency.tailMs;
+}
+
 export class RateProbe {
   readonly #plan: Plan;
   readonly #nowMs: () => number;
@@ -35,7 +41,7 @@ export class RateProbe {
   constructor(plan: Plan, nowMs: () => number) {
     this.#plan = plan;
     this.#nowMs = nowMs;
-    this.usualMs = longLatencyMs(plan.conditions) + (plan.shape.timing.tickIntervalMs ?? 0);
+    this.usualMs = longLatencyMs(plan.conditions) + pageLoadMs(plan) + (plan.shape.timing.tickIntervalMs ?? 0);
   }
 
   /** The writes are spaced as in the check. Started together, they would share their messages and give only one sample. */
