@@ -24,6 +24,7 @@ interface Options {
   readonly percent?: readonly number[];
   readonly clients: number;
   readonly seconds: number;
+  readonly seed: number;
   readonly timeout: number;
   readonly diskRate?: number;
   readonly client?: string;
@@ -49,13 +50,13 @@ async function curveOf(
 }
 
 async function* simulated(options: Options): AsyncGenerator<Curve> {
-  const { clients, timeout: timeoutMs, percent = [50, 100, 200, 1_000] } = options;
+  const { clients, seed, diskRate, timeout: timeoutMs, percent = [50, 100, 200, 1_000] } = options;
   const { connect } = await clientIn(options.client);
   for (const nodes of options.nodes) {
     for (const resource of options.resource) {
       // Lists write nothing, so a disk does not limit them.
       for (const workload of options.workload.filter((name) => name !== 'list' || resource !== 'disk')) {
-        const setup = { nodes, resource, workload, clients, timeoutMs, connect, diskRate: options.diskRate };
+        const setup = { nodes, resource, workload, clients, timeoutMs, connect, diskRate, seed };
         const curve = await inSimulation(setup, (subject) => curveOf(subject, percent, options));
         yield { chart: `${nodes} nodes, ${resource}`, name: workload, ...curve };
       }
@@ -186,6 +187,7 @@ export function registerOverload(command: Command): void {
     .option('--disk-rate <kB/s>', 'rate of the simulated disks (default: 400, and 4,000 for large puts)', whole(1, 1e6))
     .option('--clients <n>', 'number of clients that flood', whole(1, 500), 1)
     .option('--seconds <n>', 'duration of each load', whole(1, 600), 10)
+    .option('--seed <n>', 'chooses the timings of the simulated nodes', whole(1, 1e9), 1)
     .option('--timeout <ms>', 'deadline of each call', whole(100, 60_000), 3_000)
     .option('--client <checkout>', 'use the client of another built checkout')
     .option(

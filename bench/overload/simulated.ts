@@ -18,6 +18,8 @@ export interface Setup {
   readonly timeoutMs: number;
   /** The rate of limited disks, in kB/s. */
   readonly diskRate?: number | undefined;
+  /** From 1 on. */
+  readonly seed?: number;
   /** Of another release. */
   readonly connect?: typeof connect;
 }
@@ -57,9 +59,12 @@ function operationOf({ workload }: Setup, world: World): (db: Database) => Promi
 
 export async function inSimulation<T>(setup: Setup, measure: (subject: SimulatedSubject) => Promise<T>): Promise<T> {
   const { timeoutMs, clients } = setup;
+  const seed = (setup.seed ?? 1) === 1 ? 'overload' : `overload ${setup.seed}`;
   const [settings, store] = [{ partitions: 64 }, { journalSegmentBytes: 2 ** 18 }];
-  const cluster = new SimulatedCluster(nodeIds(setup.nodes), { seed: 'overload', settings, store });
+  const cluster = new SimulatedCluster(nodeIds(setup.nodes), { seed, settings, store });
   const { world, driver, ids } = cluster;
+  // Hashing every frame would take much of the run's time.
+  world.trace.record = () => {};
   await cluster.start(3_000);
   const floodClients: Database[] = [];
   for (let i = 0; i <= clients; i++)
