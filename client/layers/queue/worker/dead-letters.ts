@@ -7,7 +7,15 @@ import { errorText } from '../error-text.ts';
 import { withOrigin } from '../rows/handler-origin.ts';
 import { identityOf } from '../rows/origin.ts';
 import { isRefusal, verdictOn } from './outage.ts';
-import { attemptsOf, idOf, isRestoredJob, timeOf, type AttemptError, type Envelope, type LastFailure } from '../rows/rows.ts';
+import {
+  attemptsOf,
+  idOf,
+  isRestoredJob,
+  timeOf,
+  type AttemptError,
+  type Envelope,
+  type LastFailure,
+} from '../rows/rows.ts';
 
 export interface DeadLetter {
   /** The id that `enqueue` returned. */
