@@ -151,7 +151,7 @@ const healing = section({
   compact: z.boolean(must('true or false')).default(true),
   /** A smaller file is not worth it: the journal takes as much. */
   compactAboveBytes: whole(MiB, 2 ** 40).default(64 * MiB),
-  /** Of a node's comparing and catching up with the others, sent and received, when it has nothing else to do; under load it takes less. A quarter of a gigabit link: 100 GB in an hour. */
+  /** Of a node's repairs and copies, sent and received; under load, background work takes less. A quarter of a gigabit link. */
   bytesPerSecondMax: whole(64 * 1_024, 65_536 * MiB).default(32 * MiB),
   /** Everything on the disk is read again and checked once in this time. A day: damage doesn't wait for years until the other copies are bad too, and of 100 GB it reads a little more than a megabyte a second. */
   scrubIntervalMs: whole(100, 31_536_000_000).default(86_400_000),

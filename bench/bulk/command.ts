@@ -11,15 +11,16 @@ import { measureChanges, type ChangeOptions, type Phase } from './changes.ts';
 import type { Cost, Costs } from './cost.ts';
 import { etcdOperations, EtcdStage } from './etcd.ts';
 import { fillInBulk } from './fill.ts';
+import { measureLoadedRefill, type LoadedRefillOptions } from './loaded-refill.ts';
 import { operations, type OperationName } from './operations.ts';
 import { assertReplicated, costOn, startSite } from './site.ts';
 
 const targets = ['present', 'released', 'etcd'] as const;
 type Target = (typeof targets)[number];
 const operationNames = Object.keys(operations) as OperationName[];
-const figures = [...operationNames, 'changes'] as const;
+const figures = [...operationNames, 'changes', 'loadedRefill'] as const;
 
-interface Options extends ChangeOptions {
+interface Options extends ChangeOptions, LoadedRefillOptions {
   readonly target: readonly Target[];
   readonly figure: readonly (typeof figures)[number][];
   readonly keys: readonly number[];
@@ -117,6 +118,10 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
   const changes = [];
   for (const target of options.figure.includes('changes') ? present.filter((each) => each !== 'etcd') : [])
     changes.push({ target, phases: await measureChanges(await buildOf(target, options), options) });
+  if (options.figure.includes('loadedRefill') && present.includes('present')) {
+    const phases = await measureLoadedRefill(await buildOf('present', options), Math.max(...options.keys), options);
+    changes.push({ target: 'present' as const, phases });
+  }
   if (changes.length > 0) say(`\n${changesTable(changes)}\n`);
   run.write({ runs, changes });
 }
@@ -137,6 +142,7 @@ export function registerBulk(program: Command): void {
     .option('--other-keys <n>', 'number of unused keys during those changes; omits the drain', whole(0, 100_000_000), 0)
     .option('--callers <n>', 'number of concurrent callers during those changes', whole(1, 10_000), 32)
     .option('--calm-seconds <n>', 'duration of the load before those changes', whole(1, 3_600), 10)
+    .option('--rate <n>', 'transfers per second during the loaded refill; by default half the capacity', whole(1, 1e6))
     .option('--released-in <directory>', `a built checkout to use as the released target (default: ${latestRelease})`)
     .option('--profile <directory>', 'write CPU profiles of the nodes there');
 }

@@ -2,7 +2,7 @@
  * Audits: what an operator's `dtp verify` asks each replica, to compare them.
  *
  * A digest that is kept says what a node believes to have. An audit believes nothing: every row is read and checked, and the
- * digests are computed from that, a slice at a time and at the pace of healing, while the node goes on with its work. What is written
+ * digests are computed from that, a slice at a time and at the pace of a refill, while the node goes on with its work. What is written
  * meanwhile may be counted or not; so replicas under load differ where they are busy, and whoever asks looks at the keys
  * there, twice, before he calls it a divergence.
  *
@@ -31,7 +31,7 @@ export interface AuditsOptions {
   readonly nowMs: () => number;
   /** The rows in a page of a list. */
   readonly pageRowsMax: number;
-  readonly pacer: Pick<Pacer, 'whenFree' | 'spent'>;
+  readonly pacer: Pick<Pacer, 'hurry' | 'whenFree' | 'spent'>;
   readonly after: (delayMs: number, action: () => void) => unknown;
   readonly during: (work: () => void) => void;
   /** Compares with all peers now. */
@@ -150,6 +150,7 @@ export class Audits {
 
   #soon(): void {
     const { after, during, pacer } = this.#options;
+    pacer.hurry();
     after(pauseMs, () => {
       if (!pacer.whenFree(() => during(() => this.#slice()))) this.#soon();
     });

@@ -4,6 +4,9 @@
  * On an idle node it runs at full speed. While the node votes for clients, it gets an eighth of the event loop's time,
  * in small pieces, and rests after each of its writes to the disk. Time is what clients feel, and it follows the
  * machine: a slow processor or disk makes longer rests. Bytes are only capped, to protect the network.
+ *
+ * A missing replica is not background work, nor is what an operator waits for. Such work calls `hurry`, and the pacer
+ * then grants half of the time and the whole byte rate, in the same small pieces.
  */
 import type { Timer } from '../../client/wire/environment.ts';
 import type { TunedValue } from '../../client/wire/messages/tuning.ts';
@@ -16,6 +19,10 @@ export interface PacerOptions {
 
 /** Of the event loop's time, and of the maximum rate, beside foreground work. */
 const shareBesideOthers = 1 / 8;
+/** Of the event loop's time. */
+const shareInHurry = 1 / 2;
+/** Longer than the gaps between the requests of one transfer. */
+const hurryMs = 1_000;
 /** A cap below this one is not lowered further. */
 const bytesPerSecondMin = 256 * 1_024;
 /** A node is idle after a period without foreground work. */
@@ -23,7 +30,7 @@ const periodMs = 100;
 /** A light load leaves some periods empty, and so do clients that background work has delayed. */
 const quietMs = 2_000;
 /** The rest after a write, relative to its duration. One that took seconds met a stalled disk, and resting helps nobody. */
-const restAfterWrite = { factor: 3, msMax: 250 } as const;
+const restAfterWrite = { factor: 3, factorInHurry: 1, msMax: 250 } as const;
 /** What may be spent at once after a pause. */
 const burstMs = 10;
 const pieceBytesMin = 8 * 1_024;
@@ -46,6 +53,7 @@ export class Pacer {
   #filledAtMs: number;
   #periodBeganAtMs: number;
   #calledAtMs: number;
+  #hurriesUntilMs = Number.NEGATIVE_INFINITY;
   #hasFelt = false;
   /** There was no foreground work in the last period. At first that is not known. */
   #isAlone = false;
@@ -63,7 +71,11 @@ export class Pacer {
 
   /** What may be spent now. */
   get bytesPerSecond(): number {
-    return this.#isAlone ? this.#options.bytesPerSecondMax : this.#bytesPerSecondBesideOthers;
+    return this.#isAlone || this.#isHurried ? this.#options.bytesPerSecondMax : this.#bytesPerSecondBesideOthers;
+  }
+
+  get #isHurried(): boolean {
+    return this.#options.nowMs() < this.#hurriesUntilMs;
   }
 
   get #bytesPerSecondBesideOthers(): number {
@@ -87,7 +99,8 @@ export class Pacer {
 
   /** How large one piece of work may be: beside foreground work about a millisecond, for it holds up everything else. */
   get pieceBytes(): number {
-    return Math.min(pieceBytesMax, Math.max(pieceBytesMin, Math.round((this.bytesPerSecond * pieceMs) / 1_000)));
+    const bytesPerSecond = this.#isAlone ? this.#options.bytesPerSecondMax : this.#bytesPerSecondBesideOthers;
+    return Math.min(pieceBytesMax, Math.max(pieceBytesMin, Math.round((bytesPerSecond * pieceMs) / 1_000)));
   }
 
   get blockBytes(): number {
@@ -105,10 +118,16 @@ export class Pacer {
     this.#hasFelt = true;
   }
 
+  /** Raises the share for a moment. Urgent work calls this for as long as it goes on. */
+  hurry(): void {
+    this.#hurriesUntilMs = this.#options.nowMs() + hurryMs;
+  }
+
   /** A write of background work has just ended after this long. */
   waited(ms: number): void {
     if (this.#isAlone) return;
-    const restMs = Math.min(restAfterWrite.msMax, restAfterWrite.factor * ms);
+    const { factor, factorInHurry, msMax } = restAfterWrite;
+    const restMs = Math.min(msMax, (this.#isHurried ? factorInHurry : factor) * ms);
     this.#restsUntilMs = Math.max(this.#restsUntilMs, this.#options.nowMs() + restMs);
   }
 
@@ -170,7 +189,8 @@ export class Pacer {
     const { nowMs } = this.#options;
     const beganAtMs = nowMs();
     action();
-    this.#restsUntilMs = Math.max(this.#restsUntilMs, beganAtMs) + (nowMs() - beganAtMs) * (this.#isAlone ? 1 : 1 / shareBesideOthers);
+    const share = this.#isAlone ? 1 : this.#isHurried ? shareInHurry : shareBesideOthers;
+    this.#restsUntilMs = Math.max(this.#restsUntilMs, beganAtMs) + (nowMs() - beganAtMs) / share;
   }
 
   /** Until there is something to spend. */

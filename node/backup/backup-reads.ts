@@ -38,7 +38,6 @@ export interface BackupReadsOptions {
   readonly pacer: { readonly hasForegroundWork: boolean };
   readonly outbox: Outbox;
   readonly nowMs: () => number;
-  readonly after: (delayMs: number, action: () => void) => unknown;
 }
 
 type Request = BackupLeaves | BackupRows;
@@ -58,8 +57,8 @@ interface Round {
 }
 
 const blockBytes = 512 * 1_024;
-/** Under commit load a block takes about a millisecond, and a pause of a multiple of its duration follows. */
-const underLoad = { blockBytes: 64 * 1_024, restFactor: 3, restMsMax: 15 } as const;
+/** Commits wait while a block is read. A backup asks for one at a time, so they get a turn after each. */
+const blockBytesUnderLoad = 64 * 1_024;
 /** A replica that is slow to send rows is rare, and a second one doubles the cost. */
 const hedgeMs = 500;
 /** Replicas wait for locks for this share of the remaining time, so that their report of the holder arrives in time. */
@@ -189,7 +188,7 @@ export class BackupReads {
   #questionOf({ number, request, deadlineAtMs, answers }: Round): Message {
     const { topology, pacer, nowMs } = this.#options;
     const { at, leaf } = fieldsOf(request);
-    const bytes = pacer.hasForegroundWork ? underLoad.blockBytes : blockBytes;
+    const bytes = pacer.hasForegroundWork ? blockBytesUnderLoad : blockBytes;
     const head = [number, topology.epoch, Math.max(0, Math.floor(waitShare * (deadlineAtMs - nowMs()))), at] as const;
     if (request[0] === Tag.backupRows) {
       const question: Message = [Tag.scanRows, ...head, bytes, leaf, fieldsOf(request).after];
@@ -226,17 +225,13 @@ export class BackupReads {
     return Math.floor(leaf / this.#options.store.tree.leavesPerPartition);
   }
 
-  #finish({ number, client, request, answers, beganMs }: Round): void {
-    const { pacer, nowMs, after } = this.#options;
+  #finish({ number, client, request, answers }: Round): void {
     this.#rounds.delete(number);
     const block =
       request[0] === Tag.backupRows
         ? (changesOfEach(answers) ?? mergedRows(answers))
         : agreedLeaves(fieldsOf(request).leaf, answers);
-    const respond = (): void => this.#respond(client, request, block);
-    if (pacer.hasForegroundWork)
-      after(Math.min(underLoad.restMsMax, underLoad.restFactor * (nowMs() - beganMs)), respond);
-    else respond();
+    this.#respond(client, request, block);
   }
 
   #respond(client: Client, request: Request, { digests, unread, rows, next, changed }: LeafBlock): void {

@@ -23,7 +23,7 @@ import type { Entry, Store } from '../store/store.ts';
 import { waiting } from '../store/reading/cold-reads.ts';
 
 export interface HistoryTransferOptions {
-  readonly topology: Pick<Topology, 'partitionOf' | 'groupOf' | 'full' | 'movesOf'>;
+  readonly topology: Pick<Topology, 'partitionOf' | 'groupOf' | 'movesOf'>;
   readonly store: Pick<Store, 'cold' | 'past' | 'tree' | 'blocks' | 'head' | 'versions' | 'syncState' | 'rows'>;
   readonly outbox: Outbox;
   readonly pacer: Pick<Pacer, 'whenFree' | 'work' | 'hasForegroundWork'>;
@@ -94,9 +94,7 @@ export class HistoryTransfer {
     const floors = new Map(
       source.current.filter((job) => job.isWanted()).map(({ partition, floor }) => [partition, floor]),
     );
-    // A move can yield to clients. After a data loss, the cluster is a replica short until the transfer is done.
-    if (this.#options.topology.full?.change) this.#options.pacer.work(() => this.#keep(rows, floors));
-    else this.#keep(rows, floors);
+    this.#options.pacer.work(() => this.#keep(rows, floors));
     source.keys = source.keys.slice(2 * done);
     if (rows.length > 0 && rows.at(-3) === source.keys[0]) source.keys[1] = rows.at(-2) as Version;
     if (floors.size === 0) source.keys = [];

@@ -56,7 +56,7 @@ export const tuningDescriptions: Record<TunedValue['name'], Description> = {
     title: 'Repair pacing',
     meaning:
       'The maximum rate of repairs and moves. A busy node also pauses them in proportion to the time that they take.',
-    learnedFrom: 'whether the node has voted in the last 100 ms',
+    learnedFrom: 'whether the node has voted in the last 100 ms, and whether the work is urgent',
     value: (value) => `${size(Math.round(value))}/s`,
     observed: (value) => (value === 0 ? 'idle' : 'busy'),
   },

@@ -2,7 +2,10 @@
 import { bytes, key, message, orNull, partitionList, partitions, request, uint } from './field-types.ts';
 
 export const blockMessages = {
-  /** Requests the rows of these partitions, which are in order. The first begins behind `after`. `atMost`: about so many bytes. */
+  /**
+   * Requests the rows of these partitions, which are in order. The first begins behind `after`. `atMost`: about so many
+   * bytes in a block. The name `totalBytes` allows several blocks, of which all but the last have the name `hasMore`.
+   */
   fetch: message(160, request, partitions, ['after', orNull(key)], ['atMost', uint]),
   /**
    * The first `finished` partitions have no more rows, and the block may have the beginning of the next one. `declined`:

@@ -18,13 +18,6 @@ import { StoredRuns } from './stored-runs.ts';
 import { inOrder, waiting } from '../reading/cold-reads.ts';
 import { Miss } from '../../runtime/lmdb/page-cache.ts';
 
-/** Decides when background work may run. */
-export interface Pace {
-  readonly hasForegroundWork: boolean;
-  /** False if the action was not accepted. */
-  whenFree(action: () => void): boolean;
-}
-
 export interface DeferredIndexOptions {
   readonly versions: Pick<Versions, 'rows' | 'table' | 'cold'>;
   readonly past: Pick<Mvcc, 'index' | 'due'>;
@@ -41,11 +34,10 @@ type Kind = 'keys' | 'dues';
 /** Continues when the last batch is durable. No block is taken in meanwhile. */
 type Batches = Generator<Put[] | Miss, Put[]>;
 
-/** Larger batches cost fewer flushes. */
-const idleStepFactor = 8;
+/** Larger batches cost fewer flushes, but block the event loop for longer. */
+const stepsPerBatch = 4;
 
 export class DeferredIndex {
-  pace: Pace = { hasForegroundWork: false, whenFree: (action) => (action(), true) };
   readonly #options: DeferredIndexOptions;
   readonly #inMemory: Record<Kind, SortedRuns> = { keys: new SortedRuns(), dues: new SortedRuns() };
   readonly #stored: Record<Kind, [first: number, end: number][]> = { keys: [], dues: [] };
@@ -88,7 +80,7 @@ export class DeferredIndex {
     if (this.#options.marks.unindexed.size === 0) this.#isWanted = false;
     if (!this.#isWanted && this.hasRoom) return;
     this.#isStepping = true;
-    if (!this.pace.whenFree(() => this.#step())) this.#isStepping = false;
+    this.#step();
   }
 
   get #isFull(): boolean {
@@ -97,12 +89,11 @@ export class DeferredIndex {
   }
 
   get #rowsMax(): number {
-    return this.#options.rowsPerStep * (this.pace.hasForegroundWork ? 1 : idleStepFactor);
+    return this.#options.rowsPerStep * stepsPerBatch;
   }
 
   #step(): void {
     const {
-      isOpen,
       write,
       onWritten,
       versions: { cold },
@@ -111,7 +102,6 @@ export class DeferredIndex {
       this.#isStepping = false;
       this.goOn();
     };
-    if (!isOpen()) return;
     if (this.#toRead.size > 0 && this.hasRoom) {
       if (cold.read(() => this.#read(), goOn, inOrder) === waiting) return;
       // The next tick continues, so that one turn of the event loop does not read everything.

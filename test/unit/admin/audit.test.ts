@@ -16,8 +16,9 @@ interface Desk extends Opened {
 function desk(opened = openStore()): Desk {
   const { runtime, store } = opened;
   const topology = new Topology({ epoch: 1, cluster: 'c', partitions, replicationFactor: 1, members: [{ id: 'n1', url: 'ws://n1', weight: 1, zone: null }] }, 'n1');
+  const pacer = { hurry: () => {}, whenFree: (action) => (action(), true), spent: () => {} };
   const audits =
-    new Audits({ topology, store, pageRowsMax: 1_000, pacer: { whenFree: (action) => (action(), true), spent: () => {} }, nowMs: () =>
+    new Audits({ topology, store, pageRowsMax: 1_000, pacer, nowMs: () =>
     runtime.clock.monotonicMs(), after: (delayMs, action) => runtime.after(delayMs, action), during: (work) => work(), exchangeSoon: () =>
     {}, status: () => ({}) });
   const answers: Message[] = [];

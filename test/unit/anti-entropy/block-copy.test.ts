@@ -7,8 +7,10 @@ import { allOf, type ReleaseName } from '../../../node/testing/plan/releases.ts'
 import { Random } from '../../../node/testing/world/random.ts';
 import { World } from '../../../node/testing/world/world.ts';
 
-const keys = 240;
+const keys = 720;
 const rowsPerBlock = 4;
+/** What both sources and the receiver's disk can have in flight, and so what an interruption may repeat. */
+const blocksInFlight = 2 * 8 + 4;
 const sizes = { digestDepth: 1, leavesPerQuestion: 256, rowsPerQuestion: 512, keysPerQuestion: 256, partsPerBatch: 64 };
 
 interface Status {
@@ -57,6 +59,10 @@ async function wiped(release: ReleaseName = 'present', { valueBytes = 50, rowsPe
     expect([status('n3')?.digest, cluster.failures]).toEqual([status('n2')?.digest, []]);
     expect(cluster.tableFaults('n3', false)).toEqual([]);
   };
+  // The peers reconnect at random times, and the first one could supply everything before the second has.
+  world.onLog = (host, event) => {
+    if (host === 'n3' && event === 'ready') world.after(0, () => world.host('n3').pause(600));
+  };
   cluster.crash('n3', 10);
   cluster.wipe('n3');
   await until(() => status('n3') === undefined);
@@ -73,10 +79,16 @@ describe('a wiped node', () => {
   });
 
   it('gets them over a link on which a full block would end the session', async () => {
-    const { world, sent, expectRefilled } = await wiped('present', { valueBytes: 2_000, rowsPerAnswer: 512 });
+    const { world, sent, expectRefilled } = await wiped('present', { valueBytes: 700, rowsPerAnswer: 512 });
     for (const id of ['n1', 'n2']) world.network.link(id, 'n3').bytesPerMs.change(20);
     await expectRefilled();
     expect(sent('n3', 'fetch')).toBe(sent('n1', 'fetched') + sent('n2', 'fetched'));
+  });
+
+  it('gets several blocks for each request', async () => {
+    const { sent, expectRefilled } = await wiped();
+    await expectRefilled();
+    expect(sent('n3', 'fetch')).toBeLessThan((sent('n1', 'fetched') + sent('n2', 'fetched')) / 4);
   });
 
   it('gets them by the exchange below feature level 3', async () => {
@@ -88,11 +100,12 @@ describe('a wiped node', () => {
   it('continues where it was after its own crash', async () => {
     const { cluster, sent, until, expectRefilled } = await wiped();
     const blocks = () => sent('n1', 'fetched') + sent('n2', 'fetched');
-    await until(() => blocks() >= 30);
-    expect(blocks()).toBeLessThan(50);
+    await until(() => blocks() >= 60);
+    expect(blocks()).toBeLessThan(120);
     cluster.crash('n3', 10);
     await expectRefilled();
-    expect([blocks() < keys / rowsPerBlock + 10, sent('n3', 'list')]).toEqual([true, 0]);
+    expect(blocks()).toBeLessThan(keys / rowsPerBlock + blocksInFlight);
+    expect(sent('n3', 'list')).toBe(0);
   });
 
   it('continues with the other replica when a source crashes', async () => {
@@ -101,7 +114,7 @@ describe('a wiped node', () => {
     cluster.crash('n1', 3_000);
     await expectRefilled();
     expect([sent('n1', 'fetched'), sent('n3', 'list')]).toEqual([0, 0]);
-    expect(sent('n3', 'fetch')).toBeLessThan(keys / rowsPerBlock + 10);
+    expect(sent('n2', 'fetched')).toBeLessThan(keys / rowsPerBlock);
   });
 
   it.each([100, 900])('leaves nearly all to the fast source if the other takes %i ms', async (baseMs) => {
@@ -111,7 +124,8 @@ describe('a wiped node', () => {
     latency.change({ ...latency.now, baseMs });
     const before = sent('n1', 'fetched');
     await expectRefilled();
-    expect([sent('n1', 'fetched') - before <= 4, sent('n3', 'list')]).toEqual([true, 0]);
+    expect(sent('n1', 'fetched') - before).toBeLessThan(keys / rowsPerBlock / 8);
+    expect(sent('n3', 'list')).toBe(0);
   });
 
   it('takes no damaged row', async () => {

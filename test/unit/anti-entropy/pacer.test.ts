@@ -111,6 +111,21 @@ describe('the pacer', () => {
     expect(busyMs / (bench.nowMs - beganAtMs)).toBeLessThan(1.1 * share);
   });
 
+  it('gives urgent work half of the event loop and the whole rate, in small pieces, until it ends', () => {
+    const bench = new Bench();
+    bench.pass(5_000, true);
+    const beganAtMs = bench.nowMs;
+    bench.work(1, 2);
+    for (let passed = 0; passed < 100; passed++) {
+      bench.pacer.hurry();
+      bench.pass(50, true);
+    }
+    expect((2 * bench.spent) / (bench.nowMs - beganAtMs)).toBeCloseTo(1 / 2, 1);
+    expect([bench.pacer.bytesPerSecond, bench.pacer.blockBytes]).toEqual([maxBytesPerSecond, 32 * KiB]);
+    bench.pass(1_000, true);
+    expect(bench.pacer.bytesPerSecond).toBe(besideOthers);
+  });
+
   it('counts work that could not wait, and has the rest wait for it', () => {
     const bench = new Bench();
     bench.pass(5_000, true);

@@ -40,6 +40,7 @@ export class Side {
     const { store, outbox, loopback, topology } = this.replica;
     return (this.exchange = new Exchange({
       topology, store, outbox, nowMs: this.#nowMs, during: (work) => loopback.during(work), intervalMs, missedSince: this.missedSince, pacer: this.pacer,
+      after: (delayMs, action) => this.#after(delayMs, action),
       log: { info: () => {}, error: (details) => void this.errors.push(details) },
       collectedOf: () => this.collected,
       passed: (_peer, partition, ordinal, collected) => void this.passes.push({ partition, ordinal, collected }),

@@ -6,7 +6,7 @@ import { encodeKey } from '../../../client/keys/keys.ts';
 import { openStore, partitionOf, toValue } from '../store/helpers.ts';
 
 /** An empty replica that requests the history of partition 0 from a and b. */
-function newReplica(view = {}) {
+function newReplica() {
   const { store, runtime } = openStore();
   store.format.raise(2, () => {});
   runtime.settle();
@@ -17,8 +17,8 @@ function newReplica(view = {}) {
     store,
     pageRowsMax: 100,
     nowMs: () => 0,
-    topology: { partitionOf, groupOf: () => ({ members: ['a', 'b', 'c'] }), full: null, movesOf: () => [], ...view },
-    pacer: { hasForegroundWork: false, whenFree: () => false, work: (keep: unknown) => paced.push(keep) },
+    topology: { partitionOf, groupOf: () => ({ members: ['a', 'b', 'c'] }), movesOf: () => [] },
+    pacer: { hasForegroundWork: false, whenFree: () => false, work: (keep: () => void) => paced.push(keep()) },
     outbox: { send: (peer: string, [, request]: Recall) => asked.push({ peer, request }) },
   } as unknown as HistoryTransferOptions);
   for (const peer of ['a', 'b'])
@@ -51,13 +51,10 @@ it('continues with the next sync source if the current one disconnects', () => {
   expect(done).toEqual(['b']);
 });
 
-it.each([
-  ['for a move', { change: {} }, 1],
-  ['not after a data loss', null, 0],
-])('counts its time toward its pauses: %s', (_when, full, count) => {
-  const { answer, paced } = newReplica({ full });
+it('counts its time toward its pauses', () => {
+  const { answer, paced } = newReplica();
   answer();
-  expect(paced).toHaveLength(count);
+  expect(paced).toHaveLength(1);
 });
 
 it('does not serve timestamps for which its sync source has no history', () => {
@@ -92,7 +89,8 @@ it.each([
   const transfer = new HistoryTransfer({
     store,
     pageRowsMax: 2,
-    topology: { partitionOf, groupOf: () => ({ members: [] }), full: null, movesOf: () => moves },
+    topology: { partitionOf, groupOf: () => ({ members: [] }), movesOf: () => moves },
+    pacer: { work: (keep: () => void) => keep() },
     outbox: { send: (_peer: string, question: Recall) => questions.push(structuredClone(question)) },
   } as unknown as HistoryTransferOptions);
   transfer.take(
