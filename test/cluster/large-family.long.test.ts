@@ -91,7 +91,8 @@ it('a large family is an ordinary one', { timeout: 3_600_000 + rows }, async () 
     eventually(
       what,
       async () => {
-        await delay(50);
+        // A status costs each node a few milliseconds.
+        await delay(250);
         const status = (await db.status({ timeoutMs: 2_000 })).find((node) => node.id === id);
         return status?.reachable === true && holds(status);
       },
@@ -135,8 +136,9 @@ it('a large family is an ordinary one', { timeout: 3_600_000 + rows }, async () 
   await timed('Refill of n2', async () => {
     await cluster.node('n2').start();
     await until('n2 is in sync', ({ doubtful }) => doubtful === null, 'n2');
-    expect(await agreedAgain(db, 'n2', patienceMs)).toBe(true);
   });
+  // This waits for the next periodic exchange, so it is not part of the refill's time.
+  expect(await agreedAgain(db, 'n2', patienceMs)).toBe(true);
   expect(await stopLoad()).toEqual([]);
 
   await db.backup(at('last'), { since: at('next') });
