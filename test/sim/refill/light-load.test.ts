@@ -50,13 +50,15 @@ it.each([
     await Promise.all(writes);
     return ms;
   };
+  const tooSlow: object[] = [];
   await cluster.run(async () => {
     await fill(db, prefix);
     await driver.sleep(15_000);
     for (const [name, step] of Object.entries(steps)) {
       const idleMs = await msOf(step, false);
       const loadedMs = await msOf(step, true);
-      expect.soft(loadedMs, name).toBeLessThan(factors[name] * idleMs);
+      if (loadedMs >= factors[name] * idleMs) tooSlow.push({ name, idleMs, loadedMs });
     }
   });
+  expect(tooSlow).toEqual([]);
 });
