@@ -1,31 +1,28 @@
-/** The timestamp of one range does not include the acknowledged writes of another. */
+/** The timestamp of one range need not include the acknowledged writes of another. Faults make that likely. */
 import { expect, it } from 'vitest';
 import { queue } from '../../../client/index.ts';
 import { quiet, scenario, upTo } from './helpers.ts';
 
-const jobs = queue('jobs');
+const [worked, waiting] = [queue('a'), queue('b')];
 
-/** Under faults, a write often gets a version ahead of the timestamp that another node proposes for a read. */
-const repeatedly = (fn) =>
+it.each([2, 3])('idle and the status include every job that was acknowledged before the call (seed %i)', (seed) =>
   scenario(
-    async (scene) => {
-      for (const i of upTo(12)) await fn(scene, i);
+    async ({ db }) => {
+      const seen = { calls: [], depths: [] };
+      for (const i of upTo(12)) {
+        let calls = 0;
+        const worker = db.work(worked, () => void calls++, quiet);
+        await db.enqueue(worked, null);
+        await worker.idle();
+        seen.calls[i] = Math.min(1, calls);
+        await worker.stop();
+      }
+      for (const i of upTo(12)) {
+        await db.enqueue(waiting, null);
+        seen.depths[i] = (await db.queues.status(waiting)).depth;
+      }
+      expect(seen).toEqual({ calls: upTo(12).map(() => 1), depths: upTo(12).map((i) => i + 1) });
     },
-    { nodes: 3, chaos: 'light' },
-  );
-
-it('idle waits for every job that was acknowledged before the call', () =>
-  repeatedly(async ({ db }) => {
-    let calls = 0;
-    const worker = db.work(jobs, () => void calls++, quiet);
-    await db.enqueue(jobs, null);
-    await worker.idle();
-    expect(calls).toBeGreaterThan(0);
-    await worker.stop();
-  }));
-
-it('the status counts every job that was acknowledged before the call', () =>
-  repeatedly(async ({ db }, i) => {
-    await db.enqueue(jobs, null);
-    expect((await db.queues.status(jobs)).depth).toBe(i + 1);
-  }));
+    { seed, nodes: 3, chaos: 'light' },
+  ),
+);
