@@ -8,7 +8,6 @@ import {
   type ConnectOptions, type OperationOptions, type ReadOptions, type TransactionOptions, type WriteOptions,
 } from './options.ts';
 import { environmentOf, withNodes } from './connection/connect-defaults.ts';
-import { Numbers } from './transaction/numbers.ts';
 import { deleteAll, type DeleteAllOptions } from './ranges/delete-all.ts';
 import { count, Listing, type CountOptions, type ListOptions } from './ranges/list.ts';
 import type { Row } from './ranges/rows.ts';
@@ -23,7 +22,7 @@ import { Administration } from './admin/administration.ts';
 import { decodeOf } from './keys/stored.ts';
 import { getDirectly } from './transaction/direct-get.ts';
 import { GetCall, setCall, type SetOptions, type Written } from './transaction/single.ts';
-import { lookupOf, type InputOf, type NumericKey, type Parts, type TypedKey, type ValuesOf } from './keys/space.ts';
+import { lookupOf, type InputOf, type NumericKey, type Parts, type TypedKey, type UntypedKey, type ValuesOf } from './keys/space.ts';
 import { AuditLog } from './audit/audit-log.ts';
 import type {
   BackupInfo, BackupOptions, BackupSchedule, BackupScheduleOptions, ContinuousBackupOptions, RestoreOptions, RestoreResult,
@@ -46,7 +45,8 @@ import { sagaResult, unfinishedSagas, type SagaResultOptions, type UnfinishedSag
 import { runSaga } from './layers/saga/runner.ts';
 import type { Saga } from './layers/saga/saga.ts';
 import type { SagaResult } from './layers/saga/state.ts';
-import { Transaction } from './layers/transaction.ts';
+import type { Transaction } from './layers/transaction.ts';
+import { transactionSetupOf } from './layers/transaction-setup.ts';
 import type { ResultOptions } from './layers/calls/await-result.ts';
 import { workflowResult, Workflows } from './layers/workflow/admin.ts';
 import type { WorkflowResult } from './layers/workflow/rows.ts';
@@ -58,7 +58,9 @@ import type { TransactionSetup } from './transaction/transaction-setup.ts';
 import { begin } from './connection/begin.ts';
 import { sameInAllCopies } from './wire/same-class.ts';
 import type { Expiry } from './keys/expiring.ts';
-import { first } from './layers/calls/first.ts';
+import { first, type FirstOptions } from './layers/calls/first.ts';
+import { insert, type InsertOptions, type KeyOfId } from './layers/calls/insert.ts';
+import { updateAlone, type Update } from './layers/calls/update.ts';
 import { Follower, type FollowOptions } from './layers/calls/follow.ts';
 import { page, type PageOptions, type RowPage } from './layers/calls/page.ts';
 import { add, type AddOptions, type OperationResult, type Widened } from './layers/calls/results.ts';
@@ -69,7 +71,6 @@ import type { Handle } from './layers/handle.ts';
 import { deleteFound } from './layers/indexes/delete-found.ts';
 import { isIndexed } from './layers/indexes/maintenance.ts';
 import { reindex, type AnySpace, type Reindexed, type ReindexOptions } from './layers/indexes/reindex.ts';
-import { repairAfter } from './layers/versions/refusals.ts';
 import { writeCall } from './layers/versions/space-write.ts';
 import { migrate } from './schemas/migration/migrate.ts';
 import type { Migrated, MigrateOptions, MigrationCheck } from './schemas/migration/types.ts';
@@ -127,12 +128,7 @@ export class Database extends Administration {
     super(router);
     this.#router = router;
     registerRouter(this, router);
-    this.#transactions = {
-      numbers: new Numbers((fn) => this.transaction(fn), () => router.nowMs(),
-        (message) => router.environment.warn?.(message, 'DTP_SEQUENCE_WRITTEN')),
-      create: (parts) => new Transaction(parts, this),
-      repair: (refusal, footprint) => repairAfter(this, refusal, footprint),
-    };
+    this.#transactions = transactionSetupOf(this, router);
   }
 
   /**
@@ -178,6 +174,18 @@ export class Database extends Administration {
   set<K extends Key>(key: K, value: InputOf<K>, options?: SetOptions): Promise<Written> {
     if (isIndexed(key) || options?.keepExpiry !== undefined) return setIf(this, 'any', key, value, options) as Promise<Written>;
     return begin(() => setCall<Handle>(writeCall, this, key, value, options));
+  }
+
+  /** Sets a row under a new id that sorts by time, and resolves to its key. It never replaces a row. */
+  insert<K extends Key>(space: KeyOfId<K>, value: InputOf<K>, options?: InsertOptions): Promise<K> {
+    return insert(this, space, value, options);
+  }
+
+  /** Changes a row by a patch or a function, keeps its expiry, and resolves to the new row. Rejects with `row-absent` if there is none. */
+  update<Value, Input>(key: TypedKey<Value, Input>, update: NoInfer<Update<Value, Input>>, options?: WriteOptions): Promise<Value>;
+  update<T = Record<string, unknown>>(key: UntypedKey, update: NoInfer<Update<T>>, options?: WriteOptions): Promise<T>;
+  update(key: Key, update: unknown, options?: WriteOptions): Promise<unknown> {
+    return updateAlone(this, key, update, options);
   }
 
   /**
@@ -254,32 +262,40 @@ export class Database extends Administration {
    * The rows of a range in the order of their keys, all as they were at one instant. Fastest inside a family. What is wrong with selector
    * or cursor is thrown at once; the rows reject also with `history-gone`.
    */
-  list<S extends Parts>(selector: TypedSelector<unknown, S>, options: ListOptions & { keysOnly: true }): Listing<Row<undefined, S>>;
+  list<S extends Parts, V = unknown>(
+    selector: TypedSelector<V, S>, options: NoInfer<ListOptions<V, S>> & { keysOnly: true },
+  ): Listing<Row<undefined, S>>;
   list(selector: Selector, options: ListOptions & { keysOnly: true }): Listing<Row<undefined>>;
-  list<V, S extends Parts = Parts>(selector: TypedSelector<V, S>, options?: ListOptions): Listing<Row<V, TypedKey<V, V, S>>>;
-  list<T = unknown>(selector: Selector, options?: ListOptions): Listing<Row<T>>;
+  list<V, S extends Parts = Parts>(selector: TypedSelector<V, S>, options?: NoInfer<ListOptions<V, S>>): Listing<Row<V, TypedKey<V, V, S>>>;
+  list<T = unknown>(selector: Selector, options?: ListOptions<T>): Listing<Row<T>>;
   list(selector: Selector, options?: ListOptions): Listing {
     return new Listing(this.#router, selector, options);
   }
 
   /** The first row that `list` would give, or `undefined`. The cheapest way to find a row by a unique index. */
-  first<V, S extends Parts>(selector: TypedSelector<V, S>, options?: ReadOptions): Promise<Row<V, TypedKey<V, V, S>> | undefined>;
-  first<T = unknown>(selector: Selector, options?: ReadOptions): Promise<Row<T> | undefined>;
-  first(selector: Selector, options?: ReadOptions): Promise<Row | undefined> {
+  first<V, S extends Parts>(
+    selector: TypedSelector<V, S>, options?: NoInfer<FirstOptions<V, S>>,
+  ): Promise<Row<V, TypedKey<V, V, S>> | undefined>;
+  first<T = unknown>(selector: Selector, options?: FirstOptions<T>): Promise<Row<T> | undefined>;
+  first(selector: Selector, options?: FirstOptions): Promise<Row | undefined> {
     return first(this, selector, options);
   }
 
   /** One page of a list, with cursors for the next and the previous page. */
-  page<Shape extends Parts = Parts>(
-    selector: Selector | TypedSelector<unknown, Shape>, options: PageOptions & { keysOnly: true },
+  page<Shape extends Parts = Parts, V = unknown>(
+    selector: Selector | TypedSelector<V, Shape>, options: NoInfer<PageOptions<V, Shape>> & { keysOnly: true },
   ): Promise<RowPage<Row<undefined, Shape>>>;
-  page<V, S extends Parts = Parts>(selector: TypedSelector<V, S>, options: PageOptions): Promise<RowPage<Row<V, TypedKey<V, V, S>>>>;
-  page<T = unknown>(selector: Selector, options: PageOptions): Promise<RowPage<Row<T>>>;
+  page<V, S extends Parts = Parts>(
+    selector: TypedSelector<V, S>, options: NoInfer<PageOptions<V, S>>,
+  ): Promise<RowPage<Row<V, TypedKey<V, V, S>>>>;
+  page<T = unknown>(selector: Selector, options: PageOptions<T>): Promise<RowPage<Row<T>>>;
   page(selector: Selector, options: PageOptions): Promise<RowPage> {
     return page(this, selector, options);
   }
 
   /** How many rows `list` would give. Nodes go through all of them. */
+  count<V, S extends Parts>(selector: TypedSelector<V, S>, options?: NoInfer<CountOptions<V, S>>): Promise<number>;
+  count<T = unknown>(selector: Selector, options?: CountOptions<T>): Promise<number>;
   count(selector: Selector, options?: CountOptions): Promise<number> {
     return count(this.#router, selector, options);
   }

@@ -45,6 +45,7 @@ const endings: Record<ErrorCode, Ending> = {
   'unavailable': 'unreachable',
   'not-ready': 'unreachable',
   'closed': 'internal',
+  'row-absent': 'refused',
   'history-gone': 'refused',
   'lease-lost': 'refused',
   'not-supported': 'refused',

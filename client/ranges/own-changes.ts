@@ -12,7 +12,7 @@ import { packRows, unpackRows } from '../wire/messages/packed-rows.ts';
 import type { Cell, PackedRows } from '../wire/messages/range-messages.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
-import type { RowOptions } from './rows.ts';
+import { needsValues, type RowOptions } from './rows.ts';
 
 type FlatRow = [key: EncodedKey, version: Version, cell: Cell];
 
@@ -22,9 +22,9 @@ export class OwnChanges {
   /** The writes that no page has reached yet. */
   readonly #changes = new Map<EncodedKey, [change: Change, changedAs: Key]>();
 
-  constructor(entries: Iterable<Entry>, range: KeyRange, { reverse, keysOnly }: RowOptions) {
-    this.#isReverse = reverse === true;
-    this.#keysOnly = keysOnly === true;
+  constructor(entries: Iterable<Entry>, range: KeyRange, options: RowOptions) {
+    this.#isReverse = options.reverse === true;
+    this.#keysOnly = !needsValues(options);
     for (const { key, partition, change, changedAs } of entries) {
       if (change !== null && contains(range, key, partition)) this.#changes.set(key, [change, changedAs as Key]);
     }

@@ -1,8 +1,9 @@
 /** The public row iterator. It is not a generator, which would cost several promises per row. */
+import { isPlainObject } from '../keys/indexes.ts';
 import { KeyDecoder } from '../keys/key-parts.ts';
 import type { EncodedKey, KeyPart } from '../keys/keys.ts';
 import type { SelectedTenant } from '../keys/tenant-selector.ts';
-import { boundedInteger, flagOf, invalid } from '../options.ts';
+import { boundedInteger, flagOf, invalid, operationOptionNames, refuseUnknown } from '../options.ts';
 import { inSpace, valueStored, type SpaceDefinition } from '../keys/space.ts';
 import { withRowVersion } from '../keys/row-version.ts';
 import { withKey } from '../keys/stored.ts';
@@ -26,8 +27,13 @@ export interface Row<Value = unknown, K = readonly KeyPart[]> {
   readonly expiresAt?: Date;
 }
 
-export interface RowOptions {
-  /** The maximum number of rows. Default: all. */
+export interface Filter<Value = unknown, K = readonly KeyPart[]> {
+  /** Leaves out the rows for which this returns a falsy value. It runs in the client, which still reads those rows. */
+  where?: ((value: Value, key: K) => unknown) | undefined;
+}
+
+export interface RowOptions<Value = unknown, K = readonly KeyPart[]> extends Filter<Value, K> {
+  /** The maximum number of rows. With `where`, it counts the matches. Default: all. */
   limit?: number | undefined;
   /** Lists in descending key order. */
   reverse?: boolean | undefined;
@@ -61,6 +67,7 @@ export function skippingInvalid<R>(
 }
 
 export const rowOptionNames: Record<keyof RowOptions, true> = {
+  where: true,
   limit: true,
   reverse: true,
   keysOnly: true,
@@ -68,8 +75,32 @@ export const rowOptionNames: Record<keyof RowOptions, true> = {
   onInvalid: true,
 };
 
-export function flagsOf({ reverse, keysOnly }: RowOptions): number {
-  return (flagOf('reverse', reverse) ? RangeFlag.reverse : 0) | (flagOf('keysOnly', keysOnly) ? RangeFlag.keysOnly : 0);
+/** For a method of `tx`. As with `refuseOptions`, the index that `map` adds passes, and so do the options of an operation. */
+export function whereOf(options: Filter | undefined, method: string): Filter['where'] {
+  if (!isPlainObject(options as unknown)) return undefined;
+  refuseUnknown(options, { where: true, ...operationOptionNames }, `the options of ${method}`);
+  return options?.where;
+}
+
+/** A filter gets the values even if the caller does not. */
+export const needsValues = ({ keysOnly, where }: RowOptions): boolean =>
+  !flagOf('keysOnly', keysOnly) || where !== undefined;
+
+export function flagsOf(options: RowOptions): number {
+  return (flagOf('reverse', options.reverse) ? RangeFlag.reverse : 0) | (needsValues(options) ? 0 : RangeFlag.keysOnly);
+}
+
+/** Returns a function that gives a matching row as the caller wants it, and undefined for any other. */
+function filterOf({ where, keysOnly }: RowOptions): ((row: Row) => Row | undefined) | undefined {
+  if (where === undefined) return undefined;
+  if (typeof where !== 'function') throw invalid('where', 'a function, such as (row) => row.total > 0,', where);
+  return (row) => {
+    const isMatch = where(row.value, row.key);
+    // Every row would match.
+    if (isMatch instanceof Promise) throw invalid('where', 'a function that is not asynchronous', where);
+    if (!isMatch) return undefined;
+    return keysOnly === true ? { ...row, value: undefined } : row;
+  };
 }
 
 /** Decodes the reader's current row. */
@@ -97,6 +128,13 @@ export function rowDecoder(common: SpaceDefinition | undefined, tenant?: Selecte
   };
 }
 
+/** Reads a list to its end, without keeping its rows. */
+export async function countRows(rows: Rows<unknown>): Promise<number> {
+  let count = 0;
+  while ((await rows.next()).done !== true) count++;
+  return count;
+}
+
 export interface RowSource<R> {
   /** True if there are no more pages. */
   readonly isDone: () => boolean;
@@ -107,25 +145,34 @@ export interface RowSource<R> {
   readonly ended?: () => void;
 }
 
+/** A short list with `where` requests so many more rows for each one that it has left out, so that it needs few requests. */
+const rowsPerMismatch = 4;
+
 /** Yields each row once: a second loop continues where the first stopped. After an error, every call rethrows it. */
 export class Rows<R> implements AsyncIterableIterator<R> {
   readonly #source: RowSource<R>;
   readonly #rowOf: RowSource<R>['row'];
+  readonly #filter: ReturnType<typeof filterOf>;
   readonly #pageSize: number;
   #wanted: number;
+  #mismatches = 0;
   #page: RowReader | null = null;
   #loading: Promise<void> | null = null;
   #failure: { readonly error: unknown } | null = null;
   #lastTaken: EncodedKey | null = null;
   /** The last key returned to the caller. */
   protected lastGiven: EncodedKey | null = null;
+  /** The list ends as at its limit when `where` has left out so many rows. @internal */
+  mismatchesMax = Infinity;
 
   /** Created by `list`. */
-  constructor(source: RowSource<R>, { limit = Infinity, pageSize = limits.pageRowsMax, onInvalid }: RowOptions) {
+  constructor(source: RowSource<R>, options: RowOptions) {
+    const { limit = Infinity, pageSize = limits.pageRowsMax, onInvalid } = options;
     if (limit !== Infinity && !(Number.isSafeInteger(limit) && limit >= 0))
       throw invalid('limit', 'a non-negative integer', limit);
     this.#source = source;
     this.#rowOf = skippingInvalid(source.row, onInvalid);
+    this.#filter = filterOf(options);
     this.#wanted = limit;
     this.#pageSize = boundedInteger('pageSize', pageSize, limits.pageRowsMax);
   }
@@ -189,16 +236,24 @@ export class Rows<R> implements AsyncIterableIterator<R> {
   }
 
   async #load(): Promise<void> {
-    this.#page = new RowReader((await this.#source.page(Math.min(this.#wanted, this.#pageSize))).rows);
+    const limit = Math.min(this.#wanted + rowsPerMismatch * this.#mismatches, this.#pageSize);
+    this.#page = new RowReader((await this.#source.page(limit)).rows);
     this.#loading = null;
   }
 
   #take(): R | undefined {
     const page = this.#page as RowReader;
-    const row = this.#rowOf(page);
+    const row = this.#matching(this.#rowOf(page));
     if (row !== undefined) this.#wanted--;
     this.#lastTaken = page.key;
     page.advance();
     return row;
+  }
+
+  #matching(row: R | undefined): R | undefined {
+    if (row === undefined || this.#filter === undefined) return row;
+    const match = this.#filter(row as Row) as R | undefined;
+    if (match === undefined && ++this.#mismatches >= this.mismatchesMax) this.#wanted = 0;
+    return match;
   }
 }

@@ -7,6 +7,7 @@ import { inspect } from '../inspect.ts';
 import { DtpError } from '../wire/errors.ts';
 import type { Results } from '../wire/messages/results.ts';
 import type { Order } from './footprint.ts';
+import type { DrawnNumbers } from './numbers.ts';
 
 /**
  * The stages run in this order. A `write` hook completes the attempt's changes. A `rows` hook adds what the final value of a row
@@ -38,6 +39,7 @@ export interface AttemptOwner {
   readonly router: Router;
   readonly deadlineAtMs: number;
   readonly maxAttempts: number;
+  readonly drawn: DrawnNumbers;
   retryAttempt(cause: unknown): void;
 }
 
@@ -61,6 +63,7 @@ export class Attempt<Tx> {
   #beforeFailure: (() => Promise<void>)[] | undefined;
   #state: 'open' | 'preparing' | 'sealed' | 'over' = 'open';
   #ending: AbortController | undefined;
+  #idsUsed = 0;
 
   constructor(owner: AttemptOwner, number: number) {
     this.#owner = owner;
@@ -109,6 +112,16 @@ export class Attempt<Tx> {
    */
   retry(cause: unknown): void {
     if (this.#state === 'open' || this.#state === 'preparing') this.#owner.retryAttempt(cause);
+  }
+
+  /** A new id. Later attempts get the same ones, in the same order. @internal */
+  nextId(): string {
+    return this.#owner.drawn.idAt(this.#idsUsed++);
+  }
+
+  /** Later attempts get other ids. @internal */
+  discardIds(): void {
+    this.#owner.drawn.discardIds();
   }
 
   /** Runs the hook if the function has thrown. It calls `retry` if a read that the nodes cannot validate is stale. @internal */

@@ -11,6 +11,7 @@ import { encodeKey, type EncodedKey, type Key } from '../keys/keys.ts';
 import { encodeFor } from '../keys/stored.ts';
 import { checkRange, operationOptionNames, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
+import type { Ids } from './ids.ts';
 
 /** Each block costs one transaction. At 256 that is less than 1% of the transactions that use the numbers. */
 const blockSizeMax = 256;
@@ -75,13 +76,24 @@ export class Numbers {
   }
 }
 
-/** The numbers that one transaction has drawn. A retry of its function gets the same numbers. */
+/** The numbers and ids that one transaction has drawn. A retry of its function gets the same ones. */
 export class DrawnNumbers {
   readonly #numbers: Numbers;
   readonly #drawn = new Map<EncodedKey, Promise<number>[]>();
+  readonly #ids: Ids;
+  #drawnIds: string[] | undefined;
 
-  constructor(numbers: Numbers) {
+  constructor(numbers: Numbers, ids: Ids) {
     this.#numbers = numbers;
+    this.#ids = ids;
+  }
+
+  idAt(position: number): string {
+    return ((this.#drawnIds ??= [])[position] ??= this.#ids.next());
+  }
+
+  discardIds(): void {
+    this.#drawnIds = undefined;
   }
 
   /** Returns the number source for one attempt, which replays earlier numbers in call order. */

@@ -56,7 +56,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   readonly #protocol: number | null;
   readonly #readsSnapshot: boolean;
   readonly #tenant: SelectedTenant | undefined;
-  readonly #numbers: DrawnNumbers;
+  readonly drawn: DrawnNumbers;
   #attempts = 0;
   #attemptAtMs = 0;
   #phase: Phase = { at: 'over' };
@@ -78,7 +78,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   constructor(router: Router, run: (tx: Tx) => R | PromiseLike<R>, options: TransactionOptions | undefined, setup: TransactionSetup<Tx>) {
     super(router, options, transactionOptionNames);
-    this.#numbers = new DrawnNumbers(setup.numbers);
+    this.drawn = new DrawnNumbers(setup.numbers, setup.ids);
     this.#setup = setup;
     if (typeof run !== 'function') throw invalid('fn', 'a function', run);
     this.#run = run;
@@ -207,7 +207,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     this.#losses.streak?.attemptStarts();
     this.#footprint = new Footprint(this.router.partitionOf, this.router.cache, this.#readsSnapshot ? withoutReads(carried) : carried);
     this.#footprint.defersLimits = this.#readsSnapshot;
-    this.#draw = this.#numbers.forRun();
+    this.#draw = this.drawn.forRun();
     this.#transaction = this.#open();
     if (!this.#readsSnapshot) return this.#callFunction();
     this.#phase = { at: 'opening' };

@@ -25,6 +25,7 @@ export const errorCodes = {
   'value-unsupported': { definite: true, retryable: false, advice: 'A value is what MessagePack carries: null, undefined, booleans, numbers, bigints, strings, bytes, Date, arrays, plain objects, Map and Set.' },
   'value-too-large': { definite: true, retryable: false, advice: 'Split the value over several keys and write them in one transaction.' },
   'value-invalid': { definite: true, retryable: false, advice: 'The message says where the value does not fit the schema of its space.' },
+  'row-absent': { definite: true, retryable: false, advice: 'Check the key, or create the row with set.' },
   'unique-violation': { definite: true, retryable: false, advice: 'Use another value, or change or delete the row that has this one.' },
   'index-not-built': {
     definite: true, retryable: false, advice: 'Build the index with db.reindex(space), or wait for the call that is building it.',

@@ -35,6 +35,12 @@ export function keepExpiry(tx: Transaction, key: Key): void {
   });
 }
 
+/** Writes a value with the expiry of `before`, which is the key's result of `pendingValue`. */
+export function replaceValue(tx: Transaction, key: Key, before: Uint8Array, value: Uint8Array): void {
+  writeExpiring(tx, key, value, before);
+  if (choices.get(before) === 'kept') keepExpiry(tx, key);
+}
+
 /** `renewal` comes from `renewalOf`. Resolves to false if the key is absent. */
 export async function renew(tx: Transaction, key: Key, renewal: Value): Promise<boolean> {
   const value = await tx.pendingValue(key);

@@ -1,4 +1,5 @@
 /** Pages with links in both directions. */
+import type { Parts } from '../../keys/space.ts';
 import { boundedInteger, flagOf, invalid } from '../../options.ts';
 import { cursorOrNone, isReverseCursor, turned } from '../../ranges/cursor.ts';
 import type { ListOptions } from '../../ranges/list.ts';
@@ -7,19 +8,22 @@ import type { Selector } from '../../ranges/selector.ts';
 import { limits } from '../../wire/limits.ts';
 import type { Handle } from '../handle.ts';
 
-export interface PageOptions extends ListOptions {
+export interface PageOptions<Value = unknown, K = Parts> extends ListOptions<Value, K> {
   /** Rows per page. */
   limit: number;
 }
 
 export interface RowPage<R = Row> {
-  /** At most `limit` rows. */
+  /** At most `limit` rows. With `where`, a page can be short or empty although another follows. */
   readonly rows: R[];
   /** The cursor of the next page, or undefined on the last. */
   readonly next: string | undefined;
   /** The cursor of the previous page, or undefined on the first. */
   readonly previous: string | undefined;
 }
+
+/** A rare match must not make one request of the application read a whole table. */
+const mismatchesMax = 10_000;
 
 /** The cursor of a previous page is that of a list in the opposite direction. */
 export async function page(db: Handle<unknown>, selector: Selector, options: PageOptions): Promise<RowPage> {
@@ -30,10 +34,11 @@ export async function page(db: Handle<unknown>, selector: Selector, options: Pag
   const reverse = cursor === undefined ? isReverse : isReverseCursor(cursor);
   // One more row shows whether another page follows.
   const list = db.list(selector, { ...options, cursor, reverse, limit: limit + 1 });
+  list.mismatchesMax = mismatchesMax;
   const rows: Row[] = [];
   for await (const row of list) if (rows.push(row) === limit) break;
   const afterPage = list.cursor;
-  const onward = rows.length === limit && (await list.next()).done !== true ? afterPage : undefined;
+  const onward = rows.length === limit && (await list.next()).done !== true ? afterPage : list.cursor;
   const back = cursor === undefined ? undefined : turned(cursor);
   return reverse === isReverse
     ? { rows, next: onward, previous: back }

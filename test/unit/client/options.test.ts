@@ -104,9 +104,10 @@ it('a call refuses what it would ignore', async () => {
     await expect(db.getMany('k')).rejects.toThrow(/keys: an array/);
     await expect(db.verify({ partitions: 3 })).rejects.toThrow(/partitions: an array/);
     await db.transaction((tx) => {
-      for (const method of ['get', 'getMany', 'entry', 'has', 'count', 'delete'])
+      for (const method of ['get', 'getMany', 'entry', 'has', 'delete'])
         expect(() => tx[method](['k'], { limit: 1 })).toThrow(`tx.${method} takes no options, so limit`);
-      expect(() => tx.next('k', { limit: 1 })).toThrow('there is no option limit');
+      for (const method of ['next', 'count', 'first'])
+        expect(() => tx[method](['k'], { limit: 1 })).toThrow('there is no option limit');
       for (const method of ['min', 'max', 'expire'])
         expect(() => tx[method]('k', 1, { expireInMs: 1 })).toThrow(`tx.${method} takes no options`);
       ['a', 'b'].forEach(tx.delete.bind(tx));
