@@ -1,131 +1,39 @@
 /** The cases of lookups that random runs seldom reach. */
 import assert from 'node:assert/strict';
-import {
-  featurePrefix,
-  space,
-  tenant,
-  type Database,
-  type Key,
-  type ListOptions,
-  type Row,
-  type Transaction,
-} from '../../../client/index.ts';
+import { space, type Database, type Key } from '../../../client/index.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { present } from '../../../client/ranges/instant.ts';
 import { asking } from '../../../client/ranges/page-call.ts';
 import { Pager } from '../../../client/ranges/pages.ts';
-import { readAt } from '../../../client/ranges/point-read.ts';
 import { select } from '../../../client/ranges/selector.ts';
 import { routerOf } from '../../../client/router-of.ts';
-import { ticksPerMs } from '../../../client/wire/instants.ts';
-import { fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { RangeFlag } from '../../../client/wire/messages/range-messages.ts';
 import { allOf } from '../../../node/testing/plan/releases.ts';
 import { Random } from '../../../node/testing/world/random.ts';
-import { tryScripts, type Scene, type Script } from '../planted/blocks/scripted.ts';
+import { tryScripts, type Script } from '../planted/blocks/scripted.ts';
 import { strand } from '../planted/held-keys.ts';
-
-type User = { email: string; team?: number; visits?: number };
-const users = (more: { version?: number; unique?: 'email'[] } = {}) =>
-  space<User, 'email' | 'team'>('user', {
-    by: { email: (row) => row.email, team: (row) => row.team },
-    unique: ['email'],
-    ...more,
-  });
-const [plain, versioned] = [users(), users({ version: 1 })];
-const team = versioned.by.team.equals(1);
-const org = tenant<[number]>('org');
-const notes = org.space<string, 'text'>('note', { by: { text: (text) => text } });
-const threeGroups = { nodes: 3, replicationFactor: 1, partitions: 8 };
-const alone = { nodes: 1, replicationFactor: 1 };
-
-const visit = async (tx: Transaction, key: Key): Promise<void> =>
-  tx.set(key, { ...(await tx.get<User>(key)), visits: 1 });
-const fill = (db: Database, count: number): Promise<unknown> =>
-  db.setMany(Array.from({ length: count }, (_, id) => [versioned(id), { email: `${id}`, team: 1 }]));
-
-async function entriesAt(db: Database, { version }: { version: number }): Promise<number> {
-  const entries = await db.list({ startsWith: featurePrefix('index', 'user') }).toArray();
-  return entries.filter((entry) => entry.version === version).length;
-}
-
-/** The list grows with each further request. */
-function readRequestsIn(cluster: Scene['cluster']): Tag[] {
-  const requests: Tag[] = [];
-  const counted: readonly Tag[] = [Tag.get, Tag.read, Tag.getAt, Tag.range, Tag.commit];
-  cluster.rules.push({
-    received: ({ message: [tag] }) => void (counted.includes(tag) && requests.push(tag)),
-    sent() {},
-  });
-  return requests;
-}
-
-/** Updates a row at a version that the nodes of other groups have not reached. */
-async function updateAhead(db: Database, id: number): Promise<number> {
-  const now = (await db.set(versioned(id), { email: `${id}`, team: 1 })).version;
-  await readAt(routerOf(db), encodeKey(versioned(id)), { at: now + 900 * ticksPerMs, line: null }, {});
-  await db.transaction((tx) => visit(tx, versioned(id)));
-  return (await db.entry(versioned(id)))!.version;
-}
-
-/** `covers` returns the timestamp of a lookup. */
-function aheadOfIndex(prepare: (scene: Scene) => Promise<() => Promise<number | undefined>>): Script {
-  return {
-    shape: threeGroups,
-    async run(scene) {
-      const { db, sleep } = scene;
-      await fill(db, 4);
-      const covers = await prepare(scene);
-      for (let id = 0; id < 4; id++) {
-        await sleep(1_000);
-        const version = await updateAhead(db, id);
-        assert((await covers())! >= version, `the lookup misses the update of row ${id}`);
-      }
-    },
-  };
-}
-
-const timestampOf =
-  (options: ListOptions) =>
-  async ({ db }: Scene) =>
-  async () => {
-    const list = db.list(team, options);
-    await list.toArray();
-    return list.at;
-  };
-
-/** `read` returns rows 0 to 3, of which a different one has just been updated each time. */
-const seesUpdates = (read: (db: Database) => Promise<Row<User>[]>, rows = 4): Script => ({
-  shape: threeGroups,
-  async run({ db, sleep }) {
-    await fill(db, rows);
-    for (let id = 0; id < 4; id++) {
-      await sleep(1_000);
-      const version = await updateAhead(db, id);
-      assert.equal((await read(db))[id]?.version, version, `the lookup misses the update of row ${id}`);
-    }
-  },
-});
-
-/** Leaves the entries of these rows behind. */
-async function deletePlainly(db: Database, ids: number[]): Promise<void> {
-  await db.setMany(ids.map((id) => [plain(id), { email: `gone${id}`, team: 1 }]));
-  for (const id of ids) await db.delete(['user', id]);
-}
-
-/** Returns the kinds of scans of rows that the nodes make from now on. */
-function rowScansIn(cluster: Scene['cluster']): Set<'keys' | 'space'> {
-  const scans = new Set<'keys' | 'space'>();
-  cluster.rules.push({
-    received({ message }) {
-      if (message[0] === Tag.scan && fieldsOf(message).from.startsWith(encodeKey(['user'])))
-        scans.add('keys' in namesOf(message) ? 'keys' : 'space');
-    },
-    sent() {},
-  });
-  return scans;
-}
+import {
+  type User,
+  aheadOfIndex,
+  alone,
+  deletePlainly,
+  entriesAt,
+  fill,
+  notes,
+  org,
+  plain,
+  readRequestsIn,
+  rowScansIn,
+  seesUpdates,
+  team,
+  threeGroups,
+  timestampOf,
+  updateAhead,
+  users,
+  versioned,
+  visit,
+} from './script-parts.ts';
 
 export const lookupScripts = {
   'an update writes only the entries that it changes': {
