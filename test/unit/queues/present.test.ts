@@ -5,7 +5,7 @@ import { quiet, scenario, upTo } from './helpers.ts';
 
 const [worked, waiting] = [queue('a'), queue('b')];
 
-it.each([2, 3])('idle and the status include every job that was acknowledged before the call (seed %i)', (seed) =>
+it.each([2, 5])('idle and the status include every job that was acknowledged before the call (seed %i)', (seed) =>
   scenario(
     async ({ db }) => {
       const seen = { calls: [], depths: [] };
