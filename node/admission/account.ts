@@ -7,8 +7,6 @@ export class Account {
   /** Its requests that wait for admission, and the bytes of memory that they take. */
   waiting = 0;
   waitingBytes = 0;
-  /** The waiting requests that will never start. */
-  hopeless = 0;
   /** Its admitted requests that have not ended. */
   running = 0;
   /** Its commits on this node, in any state. */

@@ -81,16 +81,11 @@ function isLight({ account, cost }: Work): boolean {
   return account.waiting === 0 && (account.running + 1) * cost <= knobs.admission.reserveCost;
 }
 
-function giveUp(ticket: Ticket): void {
-  ticket.state = 'hopeless';
-  ticket.account.hopeless++;
-}
-
 export class Gate {
   readonly window = new DelayWindow(knobs.admission.queueMs);
   readonly counters = { delayed: 0, refused: 0 };
   readonly #options: GateOptions;
-  readonly #queue = new FairQueue<Ticket>(giveUp);
+  readonly #queue = new FairQueue<Ticket>((ticket) => (ticket.state = 'hopeless'));
   /** Waiting and hopeless tickets, the oldest first. */
   readonly #waiting = new Set<Ticket>();
   /** In no order. A set would cost each request noticeably more. */
@@ -195,7 +190,6 @@ export class Gate {
     const { state, slot } = ticket;
     if (state === 'ended') return;
     ticket.state = 'ended';
-    if (state === 'hopeless') ticket.account.hopeless--;
     if (state !== 'running') return this.#countWaiting(ticket, -1);
     const last = this.#running.pop() as Ticket;
     last.runningIndex = ticket.runningIndex;
@@ -226,7 +220,7 @@ export class Gate {
     const nowMs = this.#options.nowMs();
     this.#isServingDue = false;
     this.#queue.serve(nowMs, 3 * this.window.delayMs, (ticket) => {
-      if (ticket.deadlineAtMs - nowMs < this.neededMs) giveUp(ticket);
+      if (ticket.deadlineAtMs - nowMs < this.neededMs) ticket.state = 'hopeless';
       else if (this.window.admits(ticket.cost, ticket.deadlineAtMs - nowMs)) {
         this.#countWaiting(ticket, -1);
         this.#run(ticket, nowMs);

@@ -104,9 +104,7 @@ export class Caller {
 
   /** The client's requests that this node has not started. */
   get queuedCount(): number {
-    // Hopeless requests would fill the client's window until their deadline, while this node has nothing to do.
-    const { waiting, hopeless } = this.account;
-    return this.#readLane.waiting.length + this.#otherLane.waiting.length + waiting - hopeless;
+    return this.#readLane.waiting.length + this.#otherLane.waiting.length + this.account.waiting;
   }
 
   /** Whether the client has had other work than watches here since the last call. */
