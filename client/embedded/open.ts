@@ -137,7 +137,7 @@ async function openEmbedded(
         dialingThrough(embedded, environment),
       ).then(obeyingAwaitedRestore),
     );
-    embedded.onProtected?.();
+    if (backup !== undefined) embedded.protect?.();
     return db;
   } catch (error) {
     await embedded.detach();
@@ -175,6 +175,7 @@ const borrowed = (embedded: Attachment): Attachment => ({
   get failure() {
     return embedded.failure;
   },
+  leave: () => false,
   detach: () => Promise.resolve(),
 });
 

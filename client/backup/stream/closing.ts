@@ -13,7 +13,7 @@ export interface ClosingOptions {
   readonly checksFiles: boolean;
   /**
    * Called before the changes are read for the last time, and after the commits under way have had time to finish. Returns whether the
-   * database ends with this backup. A cluster goes on, and so does a database whose backup is only stopped.
+   * database ends with this backup. A cluster goes on, and so does a database whose backup is only stopped, or that has other workers.
    */
   readonly endWrites?: (() => boolean) | undefined;
   /** The backup goes on meanwhile, and so these change. */

@@ -169,9 +169,13 @@ export class Continuous {
         monitor.isReporting = this.hasSucceeded;
         await monitor.look();
         const monitoring = monitor.run();
+        // The backup of `open` protects nothing until that call has resolved.
+        const unprotect =
+          this.#options.isStartUp === true ? undefined : cluster.calls.router.settings.embedded?.protect?.();
         try {
           await work(job, cluster, monitor);
         } finally {
+          unprotect?.();
           end(undefined);
           await monitoring;
           await monitor.endWaiting();

@@ -11,8 +11,8 @@ afterAll(() => fs.rmSync(directory, { recursive: true }));
 const orders = queue<null>('orders');
 const order = workflow('order', () => Promise.reject(new PermanentError('not paid')));
 
-async function opened(options = {}): Promise<Database> {
-  const db = await open(':memory:', options);
+async function opened(options = {}, location = ':memory:'): Promise<Database> {
+  const db = await open(location, options);
   onTestFinished(() => db.close());
   return db;
 }
@@ -67,6 +67,27 @@ it.each([
   await fill(db);
   const schedule = await db.backup(backup.target, { continuous: true });
   await (how === 'closed' ? db.close() : schedule.stop());
+  expect(await marksOfRestore(backup.target)).toEqual(marks);
+});
+
+it.each([
+  ['only reads', 'the option', unmarked],
+  ['runs a worker', 'the option', marked],
+  ['has run a worker and is closed', 'the option', unmarked],
+  ['only reads', 'db.backup', unmarked],
+  ['runs a worker', 'db.backup', marked],
+  ['has another backup', 'db.backup', marked],
+])('while a second handle %s, the end of the backup of %s gives the marks %j', async (other, how, marks) => {
+  const { backup, fill } = withWork();
+  const location = fs.mkdtempSync(path.join(directory, 'data-'));
+  const db = await opened(how === 'db.backup' ? {} : { backup }, location);
+  await fill(db);
+  if (how === 'db.backup') await db.backup(backup.target, { continuous: true });
+  const second = await opened(other === 'has another backup' ? { backup: withWork().backup } : {}, location);
+  for (const each of other.includes('worker') ? [db, second] : [db])
+    each.work(queue('mails'), () => {}, { onError() {} });
+  if (other.includes('closed')) await second.close();
+  await db.close();
   expect(await marksOfRestore(backup.target)).toEqual(marks);
 });
 

@@ -144,6 +144,21 @@ it('a handle without the option warns of a write between the last upload and the
   expect(warn.mock.calls.map((call: unknown[]) => call[2])).toEqual(['DTP_BACKUP_NOT_STORED']);
 });
 
+it('a handle without the option is not warned while another one runs db.backup', async () => {
+  const location = at('replaced');
+  const backup = { target: at('replaced-series') };
+  await opened(location, { backup }).then((db) => db.set('a', 1).then(() => db.close()));
+  const schedule = await (await opened(location)).backup(backup.target, { continuous: true });
+  const db = await opened(location);
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  await db.set('a', 2);
+  expect(warn).not.toHaveBeenCalled();
+  await schedule.stop();
+  await db.set('a', 3);
+  expect(warn.mock.calls.map((call) => call[2])).toEqual(['DTP_BACKUP_NOT_STORED']);
+});
+
 it('a handle without the option warns while another handle waits for a series that was taken over', async () => {
   const [location, backup] = [at('displaced'), { target: at('displaced-series') }];
   const owner = await opened(location, { backup });

@@ -50,6 +50,7 @@ export class Consumer {
     this.keys = new QueueKeys(queue);
     this.#onError = onError;
     this.clock = clockOf(this.router);
+    this.router.settings.embedded?.onWorker?.();
   }
 
   get signal(): AbortSignal {
