@@ -419,7 +419,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     if (this.#attempts >= this.maxAttempts)
       return this.#reject(tooManyConflicts(this.#attempts, this.#losses.key, this.details(), options));
     if (this.#hooks === null) this.#startOver(reason, carried);
-    else this.#conclude({ kind: 'retry' }, () => this.#startOver(reason, carried));
+    else this.#conclude({ kind: 'retry', cause: options?.cause }, () => this.#startOver(reason, carried));
   }
 
   #startOver(reason: AbortReason, carried: Carried): void {

@@ -186,7 +186,7 @@ export class DecidingBranch {
   }
 
   async #abandon(outcome: Outcome): Promise<void> {
-    this.#notes.ended(outcome, this.#begun?.branch);
+    this.#notes.ended(outcome);
     if (this.#begun === null || this.#stage === 'deciding') return;
     await this.#finish(this.#begun.branch, 'rollback');
     // The answer to the hold may have been lost.

@@ -35,8 +35,8 @@ const disconnected = [
   /^Connection terminated|^Client has encountered a connection error|connection is in closed state$|^Query read timeout$/,
 ];
 
-/** Unsupported features, wrong data, constraints, syntax, missing objects, size limits, and errors that procedures raise. */
-const rejectingStates = /^(0A|2[0-37]|3F|4[245]|54|P0)/;
+/** Wrong data, constraints, syntax, missing objects, size limits, and errors that procedures raise. */
+const rejectingStates = /^(2[0-37]|3F|4[245]|54|P0)/;
 /** MySQL has general states for these: truncated data, a missing default, a wrong value, SIGNAL, and a check constraint. */
 const rejectingMysqlErrors = [1265, 1364, 1366, 1644, 3819];
 /** These share the state of syntax errors, but concern the login or the whole database. */

@@ -150,7 +150,7 @@ export class JoinedBranch {
   }
 
   async #conclude(outcome: Outcome): Promise<void> {
-    this.#notes.ended(outcome, this.#begun?.branch);
+    this.#notes.ended(outcome);
     // A `begin` that is still running sees the aborted signal and releases its own branch.
     if (this.#begun === null) return;
     const { name, branch, opened } = this.#begun;

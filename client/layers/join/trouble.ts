@@ -7,7 +7,7 @@ import type { Outcome } from '../../transaction/attempt.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { clockOf } from '../queue/clock.ts';
-import { currentHandler } from '../queue/rows/handler-origin.ts';
+import { currentHandler, type HandlerScope } from '../queue/rows/handler-origin.ts';
 import { hasOrigin } from '../queue/rows/origin.ts';
 import { troubleOfJoin, withCauses, type Trouble } from './driver-errors.ts';
 import type { Branch, Participant } from './participant.ts';
@@ -27,7 +27,15 @@ interface Commits {
   readonly previousAtMs: number | undefined;
 }
 
+/** The joined transactions of one attempt at a job or step. */
+interface Joins {
+  readonly open: Set<BranchNotes>;
+  /** Why the last one that has ended did not commit. */
+  failure?: unknown;
+}
+
 const notes = new WeakMap<object, Note>();
+const joins = new WeakMap<HandlerScope, Joins>();
 const commits = new WeakMap<object, Commits>();
 
 /** The note on this error, or on one that it wraps. */
@@ -44,24 +52,38 @@ export function note(error: unknown, found: Note): void {
 
 const isDeadline = (error: unknown): boolean => error instanceof DtpError && error.code === 'deadline-exceeded';
 
+/** A handler's `timeoutMs` can end while it still repeats a transaction, or waits in one. That counts like the transaction's deadline. */
+export function timeoutOf(handler: HandlerScope | undefined, message: string): DtpError {
+  const { open = [], failure } = (handler && joins.get(handler)) ?? {};
+  const error = new DtpError('deadline-exceeded', message, {}, noteOn(failure) && { cause: failure });
+  for (const branch of open) branch.timedOut(error);
+  return error;
+}
+
 /** Records how one branch has ended. Create it in the async context of `tx.join`. */
 export class BranchNotes {
   readonly #participant: object;
   readonly #handler = currentHandler();
   /** Undefined unless the transaction is that of a job or step. */
   readonly #job: { readonly router: Router } | undefined;
+  readonly #joins: Joins | undefined;
   #isJoining = false;
+  #branch: Branch | undefined;
 
   constructor(tx: Transaction, router: Router, participant: Participant) {
     this.#participant = participant.unwrapped ?? participant;
     this.#job = hasOrigin(tx) ? { router } : this.#handler;
+    if (this.#handler === undefined) return;
+    this.#joins = joins.get(this.#handler) ?? { open: new Set() };
+    this.#joins.open.add(this);
+    joins.set(this.#handler, this.#joins);
   }
 
   /** The job has sent nothing yet, so no failure here rejects its request. */
-  async joining<T>(begin: () => Promise<T>): Promise<T> {
+  async joining(begin: () => Promise<Branch>): Promise<Branch> {
     this.#isJoining = true;
     try {
-      return await begin();
+      return (this.#branch = await begin());
     } catch (error) {
       this.#note(error, troubleOfJoin(error));
       throw error;
@@ -71,12 +93,21 @@ export class BranchNotes {
   }
 
   /** Call it as soon as the attempt has its outcome. */
-  ended(outcome: Outcome, branch: Branch | undefined): void {
+  ended(outcome: Outcome): void {
+    if (this.#joins !== undefined) {
+      this.#joins.open.delete(this);
+      this.#joins.failure =
+        outcome.kind === 'retry' ? outcome.cause : outcome.kind === 'failed' ? outcome.error : undefined;
+    }
     if (outcome.kind !== 'failed') return;
     const { error } = outcome;
-    if (isDeadline(error) && this.#isJoining) this.#note(error, 'outage');
-    else if (isDeadline(error) && branch?.isAwaited === true) this.#note(error, 'timeout');
-    else this.#note(error, branch?.troubleOf?.(error));
+    if (isDeadline(error)) this.timedOut(error);
+    this.#note(error, this.#branch?.troubleOf?.(error));
+  }
+
+  timedOut(error: unknown): void {
+    if (this.#isJoining) this.#note(error, 'outage');
+    else if (this.#branch?.isAwaited === true) this.#note(error, 'timeout');
   }
 
   /** Call it when the participant has committed the branch. */

@@ -5,6 +5,7 @@ import { tracingChannel } from 'node:diagnostics_channel';
 import { routerOf } from '../../router-of.ts';
 import { DtpError, type ErrorCode } from '../../wire/errors.ts';
 import { withPredictedResults } from '../calls/results.ts';
+import { timeoutOf } from '../join/trouble.ts';
 import { isTransient, type Consumer } from '../queue/worker/consumer.ts';
 import { errorText } from '../queue/error-text.ts';
 import { withOrigin, type HandlerScope } from '../queue/rows/handler-origin.ts';
@@ -227,17 +228,15 @@ export class StepAttempt {
         return controller.signal;
       },
     };
-    const expire = (): void =>
-      this.#interrupt?.(
-        new DtpError('deadline-exceeded', `The ${label} did not finish within timeoutMs (${timeoutMs}).`),
-      );
-    const timer = timeoutMs === Infinity ? undefined : rows.router.later(timeoutMs, expire);
     const origin: HandlerScope = {
       router: rows.router,
       wasRestored: run.wasRestored,
       causeIn: (round) => `${context.idempotencyKey} ${round}`,
       roundsOf: () => this.#rounds,
     };
+    const expire = (): void =>
+      this.#interrupt?.(timeoutOf(origin, `The ${label} did not finish within timeoutMs (${timeoutMs}).`));
+    const timer = timeoutMs === Infinity ? undefined : rows.router.later(timeoutMs, expire);
     slot.calls++;
     try {
       return await new Promise((resolve, reject) => {

@@ -101,6 +101,42 @@ it.each(Object.keys(giveUps))('a %s waits for a lock without a limit', (kind) =>
   }),
 );
 
+describe.each(Object.keys(giveUps))('if timeoutMs ends before the transactions of a %s', (kind) => {
+  const settings = { ...options, timeoutMs: 3_000 };
+
+  it('the work still waits for a lock', () =>
+    scenario(async ({ db, cluster, sleep }) => {
+      const billing = cluster.database('billing').participant(db);
+      const pay = async (tx) => (await tx.join(billing)).add('paid', 1);
+      const holder = db.transaction((tx) => pay(tx).then(() => sleep(20_000)), { timeoutMs: 30_000 });
+      await sleep(100);
+      expect(await giveUps[kind](db, ['a'], pay, { ...settings, timeoutMs: 7_000, outageMs: 0 })).toEqual([]);
+      await holder;
+    }));
+
+  it('the work still waits for a gateway that is slow to answer 504', () =>
+    scenario(async ({ db, now, sleep }) => {
+      const book = gateway(() => (now() < 15_000 ? sleep(2_500).then(() => 504) : 200));
+      expect(await giveUps[kind](db, ['a'], book, { ...settings, timeoutMs: 4_500 })).toEqual([]);
+    }));
+
+  it('a silent service counts only for a job', () =>
+    scenario(async ({ db, now }) => {
+      const book = gateway(() => (now() < 15_000 ? forever() : 200));
+      expect(await giveUps[kind](db, ['a'], book, settings)).toEqual(kind === 'job' || kind === 'batch' ? ['a'] : []);
+    }));
+});
+
+it.each(['job', 'saga', 'step with its own transaction'])(
+  'the timeout of a %s that hangs after its request counts',
+  (kind) =>
+    scenario(async ({ db }) => {
+      const book = gateway(() => 200);
+      const hang = (tx) => book(tx, 'a').then(forever);
+      expect(await giveUps[kind](db, ['a'], hang, { ...options, timeoutMs: 3_000 })).toEqual(['a']);
+    }),
+);
+
 it('takes neither the job’s own commit nor one outside all jobs for that of another job', () =>
   scenario(async ({ db, now, sleep }) => {
     const book = gateway((payload) => (payload === 'second' && now() < 4_000 ? 500 : 200));
@@ -205,6 +241,7 @@ it.each([
 it.each([
   [{ code: '53100', severity: 'ERROR' }, 'unclear'],
   [{ code: '42501', severity: 'ERROR' }, 'unclear'],
+  [{ code: '0A000', severity: 'ERROR', message: 'cached plan must not change result type' }, 'unclear'],
   [{ code: 'SOLD0', severity: 'ERROR', routine: 'exec_stmt_raise' }, undefined],
   [{ code: 'ER_TABLEACCESS_DENIED_ERROR', sqlState: '42000' }, 'unclear'],
   [{ errno: 3819, sqlState: 'HY000' }, undefined],

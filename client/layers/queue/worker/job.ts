@@ -4,12 +4,12 @@ import type { Timer } from '../../../wire/environment.ts';
 import { DtpError } from '../../../wire/errors.ts';
 import type { Transaction } from '../../transaction.ts';
 import type { Claim } from './claims.ts';
-import { noteOn } from '../../join/trouble.ts';
+import { noteOn, timeoutOf } from '../../join/trouble.ts';
 import { noEffects, type Completions, type Effects } from './completion.ts';
 import type { Consumer } from './consumer.ts';
 import type { Failures, Fault } from './failures.ts';
 import { isCancellation, jobCancelled, leaseLost } from './lease.ts';
-import { keepingScopes, withOrigin } from '../rows/handler-origin.ts';
+import { keepingScopes, withOrigin, type HandlerScope } from '../rows/handler-origin.ts';
 import { causeOfJobs, identityOf, ownerOf, type Cause, type Start } from '../rows/origin.ts';
 import { AttemptRounds } from '../rows/rounds.ts';
 import { clusterAnswers, codeOf, isA, isClusterTimeout, isRefusal } from './outage.ts';
@@ -107,8 +107,8 @@ export class JobRun<Message> {
   /** Whether a failure at this point is the job's own. Otherwise the job is postponed, however often that happens. */
   #isAtFault = true;
   #failedCommit: unknown;
-  /** The last outage of a joined system that the function of `done` has met. */
-  #outage: unknown;
+  /** The one in which the application's code runs. */
+  #scope: HandlerScope | undefined;
   /** The id that `onError` gets. */
   subject: string;
   /** Stored in the message if the attempt ends with `RetryLater`. */
@@ -201,7 +201,8 @@ export class JobRun<Message> {
 
   withOrigin<R>(cause: string, wasRestored: boolean | undefined, fn: () => R): Promise<Awaited<R>> {
     const causeIn = (round: number): Cause => `${cause} ${round}`;
-    return withOrigin({ router: this.consumer.router, causeIn, wasRestored, roundsOf: () => this.#rounds }, fn);
+    this.#scope = { router: this.consumer.router, causeIn, wasRestored, roundsOf: () => this.#rounds };
+    return withOrigin(this.#scope, fn);
   }
 
   /** `withOrigin` for the handler of a job or batch. */
@@ -221,7 +222,9 @@ export class JobRun<Message> {
       const owner = start && ownerOf(start, envelopes);
       return ((owner && runs[envelopes.indexOf(owner)]) ?? oldest).#rounds;
     };
-    return withOrigin({ router: consumer.router, causeIn, roundsOf, wasRestored: envelopes.some(isRestoredJob) }, fn);
+    const scope = { router: consumer.router, causeIn, roundsOf, wasRestored: envelopes.some(isRestoredJob) };
+    for (const run of runs) run.#scope = scope;
+    return withOrigin(scope, fn);
   }
 
   cancel(): void {
@@ -311,9 +314,7 @@ export class JobRun<Message> {
       const waitsForCluster = this.#state === 'completing' && !(await this.#hangsInEffects());
       if (this.#isOver) return;
       if (waitsForCluster) return this.#startTimer(fail);
-      const message = `The handler did not finish within timeoutMs (${timeoutMs}).`;
-      const isDelayed = this.#state === 'completing' && this.#outage !== undefined;
-      const error = new DtpError('deadline-exceeded', message, {}, isDelayed ? { cause: this.#outage } : undefined);
+      const error = timeoutOf(this.#scope, `The handler did not finish within timeoutMs (${timeoutMs}).`);
       fail(error);
       this.#abort(error);
     };
@@ -406,9 +407,6 @@ export class JobRun<Message> {
       for (const run of runs) run.#effectsRunning++;
       try {
         return await fn(tx);
-      } catch (error) {
-        if (noteOn(error)?.trouble === 'outage') for (const run of runs) run.#outage = error;
-        throw error;
       } finally {
         for (const run of runs) run.#effectsRunning--;
       }
