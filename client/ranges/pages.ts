@@ -121,11 +121,17 @@ export class Pager {
 
   /** Fetches the first page again from a majority, with current data or at a timestamp that a node has reported. */
   startOver(limit: number, at: number = NEWEST): Promise<Page> {
-    this.rewind(at);
+    this.#rewind(at);
     return this.next(limit);
   }
 
-  rewind(at: number = NEWEST): void {
+  /** The next page is the first again, with a timestamp that covers later pages. */
+  rewindForAllPages(): void {
+    this.onlyPageFlag = 0;
+    this.#rewind(NEWEST);
+  }
+
+  #rewind(at: number): void {
     this.#rest = this.#scan.range;
     this.#rows = 0;
     this.firstAt = null;

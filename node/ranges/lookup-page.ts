@@ -55,6 +55,8 @@ export class LookupPage {
   #isVersioned: boolean;
   /** The timestamp that the scans of the whole space have closed, or 0 while they run. */
   #spaceAt: Version | undefined;
+  /** The rows that the timestamp covers, if it may lack acknowledged updates of other rows in the range. */
+  #covered: ReadonlySet<Key> | undefined;
   #awaitsOwnAnswer = false;
   #running = 0;
   #hasFailed = false;
@@ -111,10 +113,21 @@ export class LookupPage {
     if (this.#isOpen && this.#readRowsOf(this.#entries)) return;
     if (this.#isOpen) this.#fixTimestamp();
     if (this.#entries.upTo < this.#at) return this.read();
+    // A removal during the lookup can move up a row from the next page.
+    if (this.#hasUncoveredRow()) return this.#startOver(0);
     this.#readRowsOf(this.#entries);
     if (this.#running > 0) return;
     const rows = this.#targets?.keys.length ? this.#rows?.page.rows : undefined;
     this.#lookup.done(this.#entries, rows, this.#isVersioned && this.#has(RangeFlag.onlyPage));
+  }
+
+  #hasUncoveredRow(): boolean {
+    const covered = this.#covered;
+    return covered !== undefined && this.#targetsOf(this.#entries.rows).keys.some((key) => !covered.has(key));
+  }
+
+  #startOver(flags: number): void {
+    new LookupPage(this.#options, { ...this.#lookup, flags }).read();
   }
 
   #has(flag: number): boolean {
@@ -123,7 +136,10 @@ export class LookupPage {
 
   #fixTimestamp(): void {
     this.#isOpen = false;
-    if (this.#spaceAt === undefined) return;
+    if (this.#spaceAt === undefined) {
+      if (this.#isVersioned && this.#entries.next !== null) this.#covered = new Set(this.#targets?.keys);
+      return;
+    }
     // A released client takes a current row that is not newer than its entry for the row at the timestamp.
     if (this.#lookup.mayRead === null) this.#scanSpace(1);
     // Later pages must not show an update that begins after this one is returned.
@@ -183,6 +199,6 @@ export class LookupPage {
     if (this.#hasFailed) return;
     this.#hasFailed = true;
     if (code !== 'unavailable' || !this.#has(RangeFlag.onlyPageIfNeeded)) return this.#lookup.entries.failed(code, why);
-    new LookupPage(this.#options, { ...this.#lookup, flags: RangeFlag.onlyPage }).read();
+    this.#startOver(RangeFlag.onlyPage);
   };
 }

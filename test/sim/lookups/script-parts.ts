@@ -12,6 +12,7 @@ import {
 } from '../../../client/index.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { readAt } from '../../../client/ranges/point-read.ts';
+import { select } from '../../../client/ranges/selector.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { ticksPerMs } from '../../../client/wire/instants.ts';
 import { fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
@@ -97,6 +98,38 @@ export const seesUpdates = (read: (db: Database) => Promise<Row<User>[]>, rows =
       await sleep(1_000);
       const version = await updateAhead(db, id);
       assert.equal((await read(db))[id]?.version, version, `the lookup misses the update of row ${id}`);
+    }
+  },
+});
+
+/** Deletes the first row at various moments of `first`. The second has been updated on a node that the page does not need. */
+export const movesUp = ({ isStateAhead }: { isStateAhead: boolean }): Script => ({
+  shape: { ...threeGroups, nodes: 5 },
+  async run({ db, sleep }) {
+    const router = routerOf(db);
+    const nodeOf = (key: string) => router.groupOf(router.partitionOf(key))[0];
+    const { range, lookup } = select(team, threeGroups.partitions);
+    const { stateKey } = lookup!.index;
+    const used = new Set([nodeOf(range.from), nodeOf(encodeKey(stateKey))]);
+    const [head, next] = Array.from({ length: 50 }, (_, id) => id).filter((id) => {
+      const node = nodeOf(encodeKey(versioned(id)));
+      return !used.has(node) && used.add(node);
+    }) as [number, number];
+    for (let delayMs = 0; delayMs < 4; delayMs += 0.125) {
+      const { version: now } = await db.set(versioned(head), { email: 'head', team: 1 });
+      await sleep(1_500);
+      const version = await updateAhead(db, next);
+      if (isStateAhead) {
+        await readAt(router, encodeKey(stateKey), { at: now + 2_000 * ticksPerMs, line: null }, {});
+        await db.transaction(async (tx) => {
+          tx.claim('user', 1);
+          tx.set(stateKey, await tx.get(stateKey));
+        });
+      }
+      const deleting = sleep(delayMs).then(() => db.delete(versioned(head)));
+      const [row] = await Promise.all([sleep(2).then(() => db.first(team)), deleting]);
+      if (row?.key[1] !== head) assert.equal(row?.version, version, 'first misses the update of the next row');
+      await sleep(1_000);
     }
   },
 });

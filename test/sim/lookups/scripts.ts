@@ -20,6 +20,7 @@ import {
   deletePlainly,
   entriesAt,
   fill,
+  movesUp,
   notes,
   org,
   plain,
@@ -267,6 +268,9 @@ export const lookupScripts = {
       }
     },
   },
+
+  'first covers the update of a row that moves up during the call': movesUp({ isStateAhead: false }),
+  'the same if the state of the index is newer than the page': movesUp({ isStateAhead: true }),
 
   'a limited list needs no other group, but then has no cursor': {
     shape: threeGroups,

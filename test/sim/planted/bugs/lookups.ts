@@ -58,6 +58,16 @@ export const lookupBugs: readonly PlantedBug[] = [
     '$decoded?.size === $limit',
     'true',
   ]),
+  scripted('lookup-moved-row-uncovered', 'The only page has a row that has moved up since its timestamp was fixed.', [
+    page,
+    '!covered.has($key)',
+    'false',
+  ]),
+  scripted('lookup-moved-time-uncovered', 'The only page is read again at the later timestamp of its state.', [
+    lookup,
+    'if ($entries.isOnlyPage) { $entries.rewindForAllPages(); return $firstPage($limit); }',
+    '',
+  ]),
   scripted('lookup-cursor-uncovered', 'The timestamp of a cursor covers only the rows of the first page.', [
     'client/ranges/list.ts',
     'RangeFlag.onlyPageIfNeeded',
