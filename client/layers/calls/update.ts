@@ -50,8 +50,31 @@ async function applyChange(tx: Transaction, key: Key, change: Change): Promise<u
   return decodeOf(key, after);
 }
 
-export async function updateIn(tx: Transaction, key: Key, update: unknown): Promise<unknown> {
-  return applyChange(tx, key, changeOf(key, update));
+/** A promise that knows whether anyone waits for it. `await` calls the `then` of a subclass. */
+class Awaitable<T> extends Promise<T> {
+  isAwaited = false;
+
+  override then<A = T, B = never>(
+    resolved?: ((value: T) => A | PromiseLike<A>) | null,
+    rejected?: ((error: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    this.isAwaited = true;
+    return super.then(resolved, rejected);
+  }
+}
+
+/** After a forgotten `await`, nobody would see that the update has failed, and the other writes would commit without it. */
+export function updateIn(tx: Transaction, key: Key, update: unknown): Promise<unknown> {
+  const attempt = tx.attempt();
+  const updated = applyChange(tx, key, changeOf(key, update));
+  const result = new Awaitable((resolve) => resolve(updated));
+  // The function may throw before it awaits the result, which must not end the process.
+  result.catch(() => {});
+  result.isAwaited = false;
+  attempt.beforeCommit('write', async () => {
+    if (!result.isAwaited) await updated;
+  });
+  return result;
 }
 
 export async function updateAlone(db: Handle, key: Key, update: unknown, options: WriteOptions = {}): Promise<unknown> {

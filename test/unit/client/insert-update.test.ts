@@ -150,6 +150,23 @@ describe('update', () => {
       expect(warn).not.toHaveBeenCalled();
     }));
 
+  it('fails its transaction unless the function has awaited its error', () =>
+    run(async ({ db }) => {
+      await db.set(note(1), { balance: 0 });
+      const credit = (tx) => tx.update(note(1), ({ balance }) => ({ balance: balance + 5 }));
+      const forgetful = (tx) => (void tx.update(note(2), { balance: -5 }), credit(tx));
+      await expect(db.transaction(forgetful)).rejects.toMatchObject({ code: 'row-absent' });
+      expect(await db.get(note(1))).toEqual({ balance: 0 });
+      await db.transaction(async (tx) => {
+        try {
+          await tx.update(note(2), { balance: 1 });
+        } catch {
+          await Promise.allSettled([tx.update(note(3), { balance: 1 }), credit(tx)]);
+        }
+      });
+      expect(await db.get(note(1))).toEqual({ balance: 5 });
+    }));
+
   it('keeps the expiry that the row has, or that the transaction has given it', () =>
     run(async ({ db, sleep }) => {
       await db.set(note(1), { a: 1 }, { expireInMs: 60_000 });
