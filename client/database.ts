@@ -294,8 +294,9 @@ export class Database extends Administration {
   }
 
   /** How many rows `list` would give. Nodes go through all of them. */
-  count<V, S extends Parts>(selector: TypedSelector<V, S>, options?: NoInfer<CountOptions<V, S>>): Promise<number>;
-  count<T = unknown>(selector: Selector, options?: CountOptions<T>): Promise<number>;
+  count<V = unknown, S extends Parts = Parts>(
+    selector: Selector | TypedSelector<V, S>, options?: NoInfer<CountOptions<V, S>>,
+  ): Promise<number>;
   count(selector: Selector, options?: CountOptions): Promise<number> {
     return count(this.#router, selector, options);
   }

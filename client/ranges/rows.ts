@@ -76,10 +76,11 @@ export const rowOptionNames: Record<keyof RowOptions, true> = {
 };
 
 /** For a method of `tx`. As with `refuseOptions`, the index that `map` adds passes, and so do the options of an operation. */
-export function whereOf(options: Filter | undefined, method: string): Filter['where'] {
-  if (!isPlainObject(options as unknown)) return undefined;
+export function whereOf(options: Filter | number | undefined, method: string): Filter['where'] {
+  // A filter in place of the options would otherwise be ignored.
+  if (!isPlainObject(options as unknown) && typeof options !== 'function') return undefined;
   refuseUnknown(options, { where: true, ...operationOptionNames }, `the options of ${method}`);
-  return options?.where;
+  return (options as Filter).where;
 }
 
 /** A filter gets the values even if the caller does not. */

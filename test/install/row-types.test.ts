@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { faultsOf } from './examples.ts';
 
 const code = `
-import { space, tenant, type ListOptions } from 'dtp-cluster';
+import { space, tenant, type Database, type ListOptions, type Snapshot, type Transaction } from 'dtp-cluster';
 import { z } from 'zod';
 
 const schema = z.object({ subject: z.string(), status: z.string().default('open'), owner: z.string().optional() });
@@ -33,6 +33,11 @@ await db.list(ticket, { where: (t) => t.owner, keysOnly: true }).toArray();
 await db.count(ticket.all, { where: (t) => t.owner === 'ann' });
 await db.count<number>(['plain'], { where: (n) => n > 0 });
 await (await db.snapshot()).count(ticket, { where: (t) => t.owner });
+const wrapped: [Database['count'], Snapshot['count'], Transaction['count']] = [
+  (selector, options) => db.count(selector, options),
+  (selector, options) => db.count(selector, options),
+  (selector) => db.count(selector),
+];
 const shared: ListOptions = { limit: 1 };
 const [listed] = await db.list(ticket, shared).toArray();
 const typed: string | undefined = listed?.value.status;
@@ -45,7 +50,8 @@ await db.transaction(async (tx) => {
   await tx.list(ticket, { where: (t) => t.owner }).toArray();
   // @ts-expect-error
   await tx.update(key, { status: 1 });
-  await Promise.all([ticket].map((each) => tx.count(each)));
+  await Promise.all([...[ticket].map(tx.count, tx), ...[ticket].map(tx.first, tx)]);
+  await (status ? db : tx).count(ticket);
 });
 `;
 

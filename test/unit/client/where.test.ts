@@ -81,4 +81,5 @@ it('refuses a filter that would match every row', () =>
     await fill(db, plain, 1);
     for (const wrong of [{ n: 1 }, () => Promise.resolve(false)])
       await expect(db.count(plain, { where: wrong })).rejects.toMatchObject({ details: { argument: 'where' } });
+    await expect(db.transaction((tx) => tx.count(plain, where))).rejects.toMatchObject({ code: 'invalid-argument' });
   }));
