@@ -27,7 +27,8 @@ export class FetchWindow {
   /** All blocks of a request have arrived. */
   took(bytes: number, ms: number): void {
     if (bytes === 0) return;
-    this.#quickestMs = Math.min(this.#quickestMs, ms);
+    // A round trip that has become longer would keep the window closed for good, so the smallest request measures it again.
+    this.#quickestMs = this.bytes === bytesLimits.min ? ms : Math.min(this.#quickestMs, ms);
     // Only a time that falls by more than the size explains is certain to be variation, and not this window's doing.
     const dropMs = Math.max(0, this.#last.ms * Math.min(1, bytes / this.#last.bytes) - ms);
     this.#meanDropMs += (dropMs - this.#meanDropMs) / dropsAveraged;

@@ -30,6 +30,13 @@ it('does not take uneven round trips for a narrow link', () => {
   expect(settledBytes(1, 100_000, 100)).toBeGreaterThan(250_000);
 });
 
+it('opens again after the round trip has become longer', () => {
+  const window = new FetchWindow();
+  for (const roundTripMs of [0.5, 20])
+    for (let i = 0; i < 100; i++) window.took(window.bytes, roundTripMs + window.bytes / 100_000);
+  expect(window.bytes).toBe(2 ** 20);
+});
+
 it('stays as it is after a short last answer', () => {
   const window = new FetchWindow();
   for (let i = 0; i < 20; i++) window.took(window.bytes, 1);
