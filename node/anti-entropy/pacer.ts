@@ -15,6 +15,8 @@ export interface PacerOptions {
   readonly nowMs: () => number;
   readonly after: (delayMs: number, action: () => void) => Timer;
   readonly bytesPerSecondMax: number;
+  /** The quickest recent flush. */
+  readonly flushMs?: () => number;
 }
 
 /** Of the event loop's time, and of the maximum rate, beside foreground work. */
@@ -104,7 +106,10 @@ export class Pacer {
   }
 
   get blockBytes(): number {
-    return Math.min(blockBytesMax, piecesPerBlock * this.pieceBytes);
+    // Each block costs its receiver a flush, so small ones would crawl on a slow disk. Calls are slow there anyway.
+    const flushMs = this.#isHurried ? (this.#options.flushMs?.() ?? 0) : 0;
+    const bytesPerFlush = Math.round((this.#bytesPerSecondBesideOthers * flushMs) / 1_000);
+    return Math.min(blockBytesMax, Math.max(bytesPerFlush, piecesPerBlock * this.pieceBytes));
   }
 
   /** Is there something to spend, and nobody before you? */
