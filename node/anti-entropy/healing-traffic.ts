@@ -28,7 +28,7 @@ export class HealingTraffic {
 }
 
 /** The encoded size of a message part. Keys are counted as if they were ASCII. */
-function bytesOf(part: unknown): number {
+export function bytesOf(part: unknown): number {
   if (typeof part === 'number')
     return part < 0x80 ? 1 : part < 0x100 ? 2 : part < 0x1_0000 ? 3 : part < 0x1_0000_0000 ? 5 : 9;
   if (typeof part === 'string') return part.length + (part.length < 0x20 ? 1 : 2);

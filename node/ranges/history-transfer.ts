@@ -12,6 +12,7 @@ import { Tag } from '../../client/wire/messages/messages.ts';
 import { EXPIRED, type Recall, type Recalled, type Rows } from '../../client/wire/messages/range-messages.ts';
 import { isReserved } from '../../client/wire/placement/reserved-keys.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
+import { bytesOf } from '../anti-entropy/healing-traffic.ts';
 import type { Pacer } from '../anti-entropy/pacer.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -26,7 +27,7 @@ export interface HistoryTransferOptions {
   readonly topology: Pick<Topology, 'partitionOf' | 'groupOf' | 'movesOf'>;
   readonly store: Pick<Store, 'cold' | 'past' | 'tree' | 'blocks' | 'head' | 'versions' | 'syncState' | 'rows'>;
   readonly outbox: Outbox;
-  readonly pacer: Pick<Pacer, 'whenFree' | 'work' | 'hasForegroundWork'>;
+  readonly pacer: Pick<Pacer, 'whenFree' | 'work' | 'hurry' | 'spent' | 'bytesPerSecond' | 'hasForegroundWork'>;
   readonly pageRowsMax: number;
   readonly nowMs: () => number;
 }
@@ -56,6 +57,8 @@ interface SyncSource {
 const partitionsPerQuestion = 64;
 /** The limit under commit load. A source looks up each key in all its history runs, which are many and on disk. */
 const answerMsBesideOthers = 4;
+/** Under a low byte rate, a whole page would hold up all other paced work for seconds. */
+const answersPerSecondMin = 10;
 /** The `readableFrom` of a source that keeps no history yet. */
 const never = Number.MAX_SAFE_INTEGER;
 
@@ -94,6 +97,7 @@ export class HistoryTransfer {
     const floors = new Map(
       source.current.filter((job) => job.isWanted()).map(({ partition, floor }) => [partition, floor]),
     );
+    this.#options.pacer.spent(bytesOf(rows));
     this.#options.pacer.work(() => this.#keep(rows, floors));
     source.keys = source.keys.slice(2 * done);
     if (rows.length > 0 && rows.at(-3) === source.keys[0]) source.keys[1] = rows.at(-2) as Version;
@@ -234,7 +238,9 @@ export class HistoryTransfer {
     const {
       store: { past, cold },
       outbox,
+      pacer,
     } = this.#options;
+    pacer.hurry();
     this.#recalls.set(requester, message);
     const retry = (): void => void (this.#recalls.get(requester) === message && this.onRecall(requester, message));
     const recalled = cold.read(() => this.#recall(keys, from), retry);
@@ -242,6 +248,7 @@ export class HistoryTransfer {
     this.#recalls.delete(requester);
     const { rows, done } = recalled;
     const readableFrom = partitions.map((partition) => (past.isIndexed ? past.history.readableFrom(partition) : never));
+    pacer.spent(bytesOf(rows));
     outbox.send(requester, [Tag.recalled, request, readableFrom, rows, done]);
   }
 
@@ -249,12 +256,13 @@ export class HistoryTransfer {
     const { store, pacer, pageRowsMax, nowMs } = this.#options;
     const { history } = store.past;
     const untilMs = pacer.hasForegroundWork ? nowMs() + answerMsBesideOthers : Number.POSITIVE_INFINITY;
+    const bytesMax = Math.min(limits.pageBytesTarget, pacer.bytesPerSecond / answersPerSecondMin);
     const rows: Rows = [];
     let bytes = 0;
     const fits = (key: Key, below: Version): boolean => {
       for (const { version, value } of this.#versionsOf(key, below, from)) {
         const isLate = rows.length > 0 && nowMs() > untilMs;
-        if (isLate || rows.length >= 3 * pageRowsMax || bytes >= limits.pageBytesTarget) return false;
+        if (isLate || rows.length >= 3 * pageRowsMax || bytes >= bytesMax) return false;
         rows.push(key, version, value ?? (version > from && history.isExpiry(key, version) ? EXPIRED : null));
         bytes += bytesOfRow(key, value);
       }

@@ -18,7 +18,12 @@ function newReplica() {
     pageRowsMax: 100,
     nowMs: () => 0,
     topology: { partitionOf, groupOf: () => ({ members: ['a', 'b', 'c'] }), movesOf: () => [] },
-    pacer: { hasForegroundWork: false, whenFree: () => false, work: (keep: () => void) => paced.push(keep()) },
+    pacer: {
+      hasForegroundWork: false,
+      whenFree: () => false,
+      spent: () => {},
+      work: (keep: () => void) => paced.push(keep()),
+    },
     outbox: { send: (peer: string, [, request]: Recall) => asked.push({ peer, request }) },
   } as unknown as HistoryTransferOptions);
   for (const peer of ['a', 'b'])
@@ -90,7 +95,7 @@ it.each([
     store,
     pageRowsMax: 2,
     topology: { partitionOf, groupOf: () => ({ members: [] }), movesOf: () => moves },
-    pacer: { work: (keep: () => void) => keep() },
+    pacer: { spent: () => {}, work: (keep: () => void) => keep() },
     outbox: { send: (_peer: string, question: Recall) => questions.push(structuredClone(question)) },
   } as unknown as HistoryTransferOptions);
   transfer.take(
