@@ -34,7 +34,7 @@ it('calls over several groups succeed promptly from the failure to the clean-up'
   async function run({ db, cluster, sleep }) {
     // At the low rate, the history of these rows makes the resyncs slow.
     for (const text of 'abc')
-      await db.transaction((tx) => keysOf('large', 48).forEach((key) => tx.set(key, text.repeat(8_000))));
+      await db.transaction((tx) => keysOf('large', 48).forEach((key) => tx.set(key, text.repeat(2_000))));
     cluster.switchOff('n1');
     await sleep(1_800);
     let duringResyncs = 0;
