@@ -37,7 +37,7 @@ it('commits a job, a saga, a workflow and a signal together with data, under a n
       id: { NULL: true },
       runAt: { S: '2020-01-01 08:00:00.123456+01:00' },
     });
-    expect((await transact('early', job, signal)).message).toMatch(/no run with the id 17/);
+    expect((await transact('early', job, signal)).message).toMatch(/no run 17 of a workflow named order/);
     for (let attempt = 0; attempt < 2; attempt++) {
       expect(
         await transact('start', job, job, reserved('saga.trip', start), reserved('workflow.order', start)),
