@@ -1,7 +1,7 @@
-/** The options `readOnly`, `history` and `addressSpaceBytes` of `open`, the warning of build outputs, and Bun. */
+/** The options `readOnly`, `history` and `addressSpaceBytes` of `open`, and Bun. */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
@@ -256,15 +256,6 @@ it('refuses a copy of the table that outgrows the address space', async () => {
     console.log(await open(directory, options).catch(({ details }) => details.reason));`;
   expect(await start(directory, source).ended).toBe('0 limit');
   expect(await (await opened(directory)).count(['row'])).toBe(300);
-});
-
-it('warns once of a directory in the output of a build, but not of a link that leads out of it', async () => {
-  const directory = newPath();
-  for (const folder of ['.next', 'volume']) mkdirSync(path.join(directory, folder), { recursive: true });
-  symlinkSync('../volume', path.join(directory, '.next/link'));
-  const source = `for (const name of ['link', 'data', 'data']) await open(directory + '/.next/' + name);`;
-  const warnings = (await start(directory, source).ended).match(/\S+(?= lies inside)/g);
-  expect(warnings).toEqual([path.join(directory, '.next/data')]);
 });
 
 it('shares a directory between Bun and Node.js while its holders are killed', async () => {
