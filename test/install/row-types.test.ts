@@ -16,15 +16,15 @@ const id: string = inTenant[2];
 await db.update(await db.insert((id) => ticket(2027, id), { subject: '' }), { status: 'closed' });
 await db.update('untyped', { any: 1 });
 await db.update<number>(['untyped', 1], (n) => n + 1);
-// @ts-expect-error
+// @ts-expect-error The subject is missing.
 await db.insert(ticket, { status: 'open' });
-// @ts-expect-error
+// @ts-expect-error The id of an insert is a string.
 await db.insert(ticket.withKey<[id: number]>(), { subject: '' });
-// @ts-expect-error
+// @ts-expect-error The row has no such field.
 await db.update(key, { state: 'closed' });
-// @ts-expect-error
+// @ts-expect-error The status is a string.
 await db.update(key, { status: 1 });
-// @ts-expect-error
+// @ts-expect-error The result lacks the subject.
 await db.update(key, (row) => ({ status: row.status }));
 
 const { rows } = await db.page(ticket.by.status.equals('open'), { where: (t) => t.subject.includes('Print'), limit: 20 });
@@ -41,14 +41,14 @@ const wrapped: [Database['count'], Snapshot['count'], Transaction['count']] = [
 const shared: ListOptions = { limit: 1 };
 const [listed] = await db.list(ticket, shared).toArray();
 const typed: string | undefined = listed?.value.status;
-// @ts-expect-error
+// @ts-expect-error The row has no such field.
 await db.first(ticket, { where: (t) => t.state });
 await db.transaction(async (tx) => {
   const row = await tx.update(tx.insert(ticket, { subject: '' }), { status: 'closed' });
   const other = await tx.first(ticket, { where: (t) => t.subject === row.subject });
   await tx.count(ticket, { where: (t) => t.status === other?.value.status });
   await tx.list(ticket, { where: (t) => t.owner }).toArray();
-  // @ts-expect-error
+  // @ts-expect-error The status is a string.
   await tx.update(key, { status: 1 });
   await Promise.all([...[ticket].map(tx.count, tx), ...[ticket].map(tx.first, tx)]);
   await (status ? db : tx).count(ticket);

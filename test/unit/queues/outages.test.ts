@@ -150,7 +150,7 @@ it('takes neither the job’s own commit nor one outside all jobs for that of an
     expect(await db.queues.status(jobs)).toMatchObject({ depth: 0, deadLetters: 0 });
   }));
 
-it('counts outageMs across workers, and anew after the service was down', () =>
+it('the outageMs timer of a job survives a change of worker, and restarts after the service was down', () =>
   scenario(async ({ db, cluster, now, sleep }) => {
     const book = gateway(() => (now() > 2_000 && now() < 6_000 ? 'ECONNREFUSED' : 502));
     await db.enqueue(jobs, null);
