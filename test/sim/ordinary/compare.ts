@@ -13,7 +13,12 @@ export const checkout: Code = presentCode;
 function cacheKeyOf(conditions: Conditions, root: string): string {
   const world = readdirSync(path.join(root, 'node/testing/world')).map((file) => `node/testing/world/${file}`);
   const hash = createHash('sha256').update(JSON.stringify(conditions));
-  for (const file of [...world, 'test/sim/ordinary/run.ts', 'bench/runner/simulated.ts'])
+  for (const file of [
+    ...world,
+    'test/sim/ordinary/conditions.ts',
+    'test/sim/ordinary/run.ts',
+    'bench/runner/simulated.ts',
+  ])
     hash.update(readFileSync(path.join(root, file)));
   return hash.digest('hex');
 }

@@ -51,6 +51,7 @@ export interface Conditions {
 /** A run has about this many calls, so a low rate gives a long run. */
 const calls = 400;
 export const rowsPerList = 4;
+const MiB = 2 ** 20;
 
 function drawLatency(random: Random, baseMs: number): Latency {
   const steady = { baseMs, jitterMs: baseMs / 10, tailChance: 0, tailMs: 0 };
@@ -170,11 +171,26 @@ export function longestRoundTripMs({ link, distances, step }: Conditions): numbe
   return 2 * longestMs(link) + farthestMs + (step === null || step.part === 'disks' ? 0 : step.extraMs);
 }
 
+function longestFlushMs({ flush, step }: Conditions): number {
+  return longestMs(flush) + (step?.part === 'disks' ? step.extraMs : 0);
+}
+
+/**
+ * A short run would never use up a journal file, so the files are smaller than the 9 MiB that a node accepts. They must still
+ * hold many flushes, or each flush would wait for a new file. A restarted node fills a new file, so it gets the default size.
+ */
+export function segmentBytesOf(conditions: Conditions): number {
+  const { restartsAtMs, perSecond, valueBytes } = conditions;
+  if (restartsAtMs !== undefined) return 16 * MiB;
+  const flushBytes = (perSecond * valueBytes * longestFlushMs(conditions)) / 1_000;
+  return MiB * Math.min(9, Math.max(2, Math.ceil((16 * flushBytes) / MiB)));
+}
+
 /** Three seconds, unless the longest round trips and flushes would take more than two thirds of that. */
 function timeoutOf(conditions: Conditions): number {
-  const { flush, step, pauses, kinds } = conditions;
+  const { pauses, kinds } = conditions;
   const roundTripMs = longestRoundTripMs(conditions);
-  const flushMs = longestMs(flush) + (step?.part === 'disks' ? step.extraMs : 0);
+  const flushMs = longestFlushMs(conditions);
   const reads = kinds.includes('many-reads') ? 7 : 1;
   // A read goes to a node and on to a replica. A commit can take two rounds, and each can wait for an earlier flush.
   const callMs = (2 * reads + 3) * roundTripMs + 4 * flushMs + Math.max(0, ...pauses.map(({ forMs }) => forMs));

@@ -5,7 +5,14 @@ import type { Driver } from '../../../node/testing/api/driver.ts';
 import { nodeIds } from '../../../node/testing/plan/shape.ts';
 import { limitResources } from '../../../node/testing/world/limits.ts';
 import type { World } from '../../../node/testing/world/world.ts';
-import { longestRoundTripMs, rowsPerList, type CallKind, type Conditions, type Step } from './conditions.ts';
+import {
+  longestRoundTripMs,
+  rowsPerList,
+  segmentBytesOf,
+  type CallKind,
+  type Conditions,
+  type Step,
+} from './conditions.ts';
 
 export interface CallResult {
   readonly atMs: number;
@@ -21,7 +28,6 @@ export interface Result {
 
 const lists = 4;
 const exportRowBytes = 20_000;
-const shippedSegmentBytes = 2 ** 24;
 
 type Options = { readonly timeoutMs: number } | undefined;
 
@@ -157,8 +163,7 @@ export async function runUnder(conditions: Conditions, code: Code): Promise<Resu
     network: { latency: link },
     disk: { flush },
     settings: { partitions: 16 },
-    // A restarted node fills a new journal file, so its size matters.
-    store: { journalSegmentBytes: restartsAtMs === undefined ? 2 ** 21 : shippedSegmentBytes },
+    store: { journalSegmentBytes: segmentBytesOf(conditions) },
   });
   const { world, driver, ids } = cluster;
   // Hashing every frame would take much of the run's time.
