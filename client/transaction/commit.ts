@@ -22,7 +22,6 @@ import type { Router } from '../connection/routing.ts';
 import type { QueuedWrite } from '../connection/write-queues.ts';
 import { encodeSharedBody, estimatedBytes } from '../wire/messages/codec.ts';
 import type { Timer } from '../wire/environment.ts';
-import { doubledMs } from '../wire/backoff.ts';
 import { DtpError } from '../wire/errors.ts';
 import { addNames, fieldsOf, namesOf } from '../wire/messages/fields.ts';
 import { AbortReason, Gathered, Tag, type Aborted, type Failed, type Message } from '../wire/messages/messages.ts';
@@ -76,6 +75,8 @@ export class Commit implements Exchange {
   #timer: Timer | null = null;
   #queued: QueuedWrite[] | undefined;
   #failures = 0;
+  /** The time before the deadline in which a refused commit is not sent again. */
+  #resendMarginMs: number | undefined;
   /** Its coordinator was chosen for being near, and may send it on to where contended keys meet. */
   #isNearby = false;
   #wasRedirected = false;
@@ -325,10 +326,11 @@ export class Commit implements Exchange {
     if (remedy === 'refresh') this.#router.refreshView(peer);
     if (isForOverload(answer)) return; // The node has used up the call's time.
     if (fieldsOf(answer).code === 'deadline-exceeded' && isTooLate(this.#router, this.#committer)) return; // The caller's deadline is next.
+    const leftMs = (): number => this.#committer.deadlineAtMs - this.#router.nowMs();
+    // If the deadline passes before the next refusal arrives, the outcome is unknown although nothing was written.
+    const marginMs = (this.#resendMarginMs ??= Math.min(answerMarginMsMin, leftMs() / 10));
     const resend = (): void => {
-      // If the deadline passes before the next refusal arrives, the outcome is unknown although nothing was written.
-      const marginMs = doubledMs(1, this.#failures, answerMarginMsMin);
-      if (this.#committer.deadlineAtMs - this.#router.nowMs() > marginMs) this.#route(remedy === 'elsewhere' ? peer : null);
+      if (leftMs() > marginMs) this.#route(remedy === 'elsewhere' ? peer : null);
     };
     this.#later((fieldsOf(answer).code === 'not-ready' ? this.#committer.postponed?.(resend) : undefined) ?? resend);
   }

@@ -156,6 +156,23 @@ describe('get, entry, set, delete', () => {
       expect(await world.failure(db.set('k', 1, { timeoutMs }))).toMatchObject({ code: 'unavailable', definite: true });
   });
 
+  it('outlast an outage that takes most of a short timeout', async () => {
+    const cluster = new FakeCluster();
+    const { world } = cluster;
+    const db = await cluster.connect();
+    let isDown = true;
+    world.environment.after(120, () => (isDown = false));
+    for (const node of cluster.nodes) {
+      node.script = (message, session) => {
+        if (message[0] !== Tag.commit || !isDown) return false;
+        session.send([Tag.failed, message[1] as number, 'unavailable', 'because']);
+        return true;
+      };
+    }
+    await world.settle(db.set('k', 1, { timeoutMs: 200 }));
+    expect(await world.settle(db.get('k'))).toBe(1);
+  });
+
   it('report overload if a stalling node has returned the commit and the deadline passes', async () => {
     const cluster = new FakeCluster();
     const db = await cluster.connect();
