@@ -178,6 +178,7 @@ export class SendWindow {
     this.#usualRoundTripMs = hasMoved ? lowMs : Math.min(this.#usualRoundTripMs, highMs);
     if (Number.isFinite(this.#usualRoundTripMs)) this.#window.distanceMs = this.#usualRoundTripMs;
     this.#window.steadyMs = lowMs;
+    this.#window.wholeRoundTripMs = session.roundTripMs;
     this.#window.meanRoundTripMs = linkMsOf(session);
     // Heartbeats pass the node's queue, so a longer delay than theirs is no latency of the link.
     this.#window.latencyMsMax = Math.max(session.unansweredMs, session.lastRoundTripMs);

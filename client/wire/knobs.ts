@@ -70,8 +70,8 @@ export const knobTable = {
     shareOfRecoveryDelay: [0.4, 0.2, 0.6],
     /** It gets at least so many ticks, because an outcome may wait a tick for its flush. */
     ticksMin: [8, 4, 12],
-    /** With the usual limit, this covers any pause that a session survives. Waiting one out costs less than a repair. */
-    pauseMsMax: [500, 0, 2_000],
+    /** With the usual limit, this covers one flush of two seconds. Waiting a pause out costs less than a repair. */
+    pauseMsMax: [1_600, 0, 2_000],
     /** The first window is this share of the backlog, so that the queue drains but a busy replica starts near its rate. */
     firstWindowShare: [0.25, 0.05, 0.5],
     /** Queued writes are discarded only at this multiple of the limit, because reconnecting disturbs calls. */
@@ -168,6 +168,8 @@ export const knobTable = {
     calmAfterMs: [4_000, 2_000, 8_000],
     /** A commit can take two rounds, and each can wait for an earlier flush. */
     latencyFactor: [4, 3, 5],
+    /** A page takes one round trip, which varies. It occupies the link for the rest of its target, and heartbeats wait. */
+    pageLatencyFactor: [1.5, 1.25, 2],
     /** Requests that enter within this time probably share a batch. */
     togetherMs: [5, 2, 10],
     /** A delay that may be a queue raises the target by at most this much. */

@@ -22,6 +22,8 @@ export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly flushMs: () => number;
   /** The mean round trip to a majority of any group. */
   readonly meanRoundTripMs: () => number;
+  /** The same with the part that busy processors may explain. */
+  readonly wholeRoundTripMs: () => number;
   /** The part of the mean flush that its size does not explain, here or on a majority of any group. */
   readonly flushLatencyMs: () => number;
   /** The same on the slowest node. */
@@ -147,8 +149,10 @@ export class Admission {
     this.slowWrites.window.flushMs = flushesPerRound * this.#options.longestFlushLatencyMs();
     const linkQueueMs = this.#options.linkQueueMs();
     const meanRoundTripMs = this.#options.meanRoundTripMs();
+    const wholeRoundTripMs = this.#options.wholeRoundTripMs();
     for (const gate of this.gates) {
       gate.window.meanRoundTripMs = meanRoundTripMs;
+      gate.window.wholeRoundTripMs = wholeRoundTripMs;
       gate.window.isDisturbed = gate.window.isShared;
       gate.window.distanceMs = distanceMs();
       gate.tick(linkQueueMs);

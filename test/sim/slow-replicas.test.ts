@@ -35,6 +35,8 @@ describe('a replica that cannot keep up', () => {
         expect(await write(simulation, 4_000)).toBeGreaterThan(0.95);
         const [first] = await transactionsOf(simulation);
         expect(first?.['unacknowledged']).toBeLessThan(60);
+        // While the slow disk writes its first checkpoint, the report names the stalled disk instead.
+        await write(simulation, 4_000);
         expect(await problemsOf(simulation)).toContain('node-unhealthy');
         cluster.crash('n2');
         await db.set('small', 1);

@@ -38,7 +38,9 @@ export class DelayWindow {
   distanceMs = 0;
   /** The steady part of the present flushes and round trips, which can include a standing queue. */
   steadyMs = 0;
-  /** The mean of the present round trips, which can include any queue. */
+  /** The mean of the present round trips, which can include any queue; 0 until the first has been measured. */
+  wholeRoundTripMs = 0;
+  /** That mean without the part that busy processors may explain. */
   meanRoundTripMs = 0;
   /** The part of the mean flush that its size does not explain. */
   flushMs = 0;
@@ -54,6 +56,7 @@ export class DelayWindow {
   #latencyMs = 0;
   /** The mean round trip when the window was last idle, or a lower one since. */
   #idleRoundTripMs = 0;
+  #hasRoundTrip = false;
   /** The request that is timed while in flight. Its `load` includes those that entered with it, which share its batch. */
   #timed: { readonly slot: Slot; load: number; readonly perMs: number; readonly mayJump: boolean } | null = null;
   #limit = tuning.firstBytes;
@@ -98,10 +101,13 @@ export class DelayWindow {
     return this.#targetWith(Math.min(this.#latencyMs, this.steadyMs));
   }
 
-  #targetWith(latencyMs: number): number {
-    return (
-      this.queueMs + Math.max(this.distanceMs + this.#slackMs, tuning.latencyFactor * this.#atLeastUsual(latencyMs))
-    );
+  /** For a request that needs one round trip and no flush. */
+  get pageTargetMs(): number {
+    return this.#targetWith(Math.min(this.#latencyMs, this.steadyMs), tuning.pageLatencyFactor);
+  }
+
+  #targetWith(latencyMs: number, factor = tuning.latencyFactor): number {
+    return this.queueMs + Math.max(this.distanceMs + this.#slackMs, factor * this.#atLeastUsual(latencyMs));
   }
 
   /** If flushes or round trips are uneven, the quickest request says little about the others. */
@@ -249,13 +255,21 @@ export class DelayWindow {
     const decay = Math.exp(-elapsedMs / tuning.memoryMs);
     this.#usualCost *= decay;
     this.#slackMs *= decay;
-    this.#idleRoundTripMs = Math.min(this.#idleRoundTripMs, this.meanRoundTripMs);
+    this.#followRoundTrip();
     if (this.#timed !== null) this.#raiseLatency(nowMs - this.#timed.slot.atMs);
     else if (!this.isDisturbed && this.#inFlight + this.#servedPerMs < 1) {
       // An idle window causes no queue.
       this.#latencyMs = this.steadyMs;
       this.#idleRoundTripMs = this.meanRoundTripMs;
     }
+  }
+
+  /** A steady load never lets the idle round trip rise again. So neither an unmeasured link nor a paused process may lower it. */
+  #followRoundTrip(): void {
+    if (this.wholeRoundTripMs === 0) return;
+    if (this.#hasRoundTrip) this.#idleRoundTripMs = Math.min(this.#idleRoundTripMs, this.wholeRoundTripMs);
+    else this.#idleRoundTripMs = this.meanRoundTripMs;
+    this.#hasRoundTrip = true;
   }
 
   /** The work in flight has stalled, so the unused part of the window is no longer trusted. */

@@ -36,6 +36,28 @@ it('a node with a quick disk allows for the uneven disks of its peers', async ()
   expect(results.filter((result) => 'code' in result)).toEqual([]);
 });
 
+it('one flush of 1.6 s does not make a replica lag', async () => {
+  const simulated = new SimulatedCluster(['n1', 'n2', 'n3'], { seed: 'one long flush' });
+  const { world, driver } = simulated;
+  await simulated.start(1_000);
+  const events = [];
+  world.onLog = (_host, event) => events.push(event);
+  const db = await world.settle(simulated.connect('client'));
+  const longFlushes = [];
+  world.host('n2').disk.durationMs = () => longFlushes.pop() ?? 5;
+  await simulated.run(async () => {
+    const calls = [];
+    for (let i = 0; i < 300; i++) {
+      if (i === 100) longFlushes.push(1_600);
+      calls.push(db.set(['key', i], 'x'.repeat(100)));
+      await driver.sleep(15);
+    }
+    await Promise.all(calls);
+  });
+  expect(longFlushes).toEqual([]);
+  expect(events).not.toContain('replica lags');
+});
+
 it.each([
   { seed: 3, flush: latency(10, 300), perSecond: 120, valueBytes: 3_000 },
   { seed: 1, flush: latency(200, 20) },
@@ -59,6 +81,14 @@ it('an export over narrow links leaves room for small writes', async () => {
   const { calls, suspicions } = await runUnder({ ...usual, ...beside, limits }, checkout);
   expect(suspicions).toEqual([]);
   expect(quantileMs(calls, 1)).toBeLessThan(600);
+});
+
+it('the pages of an export over long, narrow links delay writes by less than two round trips', async () => {
+  const distances = [[['n1', 'n4', 'n7'], ['n2', 'n3', 'n5', 'n6'], 100]];
+  const beside = { nodes: 7, distances, valueBytes: 100, perSecond: 20, exportBytes: 2_000_000 };
+  const limits = { linkBytesPerSecond: 500_000 };
+  const { calls } = await runUnder({ ...usual, ...beside, limits }, checkout);
+  expect(quantileMs(calls, 0.9)).toBeLessThan(280);
 });
 
 it('after a death, a commit on slow disks does not wait for the rounds of earlier batches', async () => {

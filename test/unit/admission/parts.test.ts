@@ -73,6 +73,32 @@ describe('a delay window', () => {
     expect(window.isCongested).toBe(false);
   });
 
+  it('learns the round trip although its first request precedes the first heartbeat’s answer', () => {
+    const window = new DelayWindow(100);
+    window.advance(0, false);
+    window.enter(20_000, 0);
+    Object.assign(window, { wholeRoundTripMs: 200, meanRoundTripMs: 200 }).advance(200, false);
+    expect(window.idleRoundTripMs).toBe(200);
+  });
+
+  it('keeps the round trip while a pause explains it, and follows a link that has become quicker', () => {
+    const window = Object.assign(new DelayWindow(100), { wholeRoundTripMs: 200, meanRoundTripMs: 200 });
+    window.advance(0, false);
+    window.enter(20_000, 0);
+    Object.assign(window, { wholeRoundTripMs: 250, meanRoundTripMs: 0 }).advance(100, false);
+    expect(window.idleRoundTripMs).toBe(200);
+    Object.assign(window, { wholeRoundTripMs: 50, meanRoundTripMs: 50 }).advance(200, false);
+    expect(window.idleRoundTripMs).toBe(50);
+  });
+
+  it('takes no queue for the round trip after a session has reopened under load', () => {
+    const window = Object.assign(new DelayWindow(100), { wholeRoundTripMs: 20, meanRoundTripMs: 20 });
+    window.advance(0, false);
+    window.enter(20_000, 0);
+    for (const ms of [0, 900]) Object.assign(window, { wholeRoundTripMs: ms, meanRoundTripMs: ms }).advance(100, true);
+    expect(window.idleRoundTripMs).toBe(20);
+  });
+
   it('does not raise its target for a late request while it is congested', () => {
     const window = new DelayWindow(100);
     window.leave(window.enter(20_000, 0), 150);
@@ -216,7 +242,7 @@ describe('a gate', () => {
 
 it.each(['isWritingInBackground', 'isAnotherOverloaded'])('a longer flush is no latency if %s', (cause) => {
   const disk = { flushMs: 0, isBusy: false };
-  const ofLinks = ['distanceMs', 'roundTripMs', 'meanRoundTripMs', 'linkQueueMs'];
+  const ofLinks = ['distanceMs', 'roundTripMs', 'meanRoundTripMs', 'wholeRoundTripMs', 'linkQueueMs'];
   const ofDisks = ['flushLatencyMs', 'longestFlushLatencyMs', 'peerFlushMs', 'journalBytes'];
   const zeros = ['nowMs', ...ofLinks, ...ofDisks].map((name) => [name, () => 0]);
   const admission = new Admission({
