@@ -23,7 +23,7 @@ it.each([
   ['the queue of an overloaded peer', { delayMs: 350, isOverloaded: true }],
   ['the backlog of a pause', { ...backlog, lagMs: 900, silenceMs: 700 }],
   ['a lag that the distance explains', { ...backlog, distanceMs: 300 }],
-  ['a long flush among uneven disks', { ...backlog, lagMs: 1_300, silenceMs: 1_300, usualFlushMs: 200 }],
+  ['a long flush among uneven disks', { ...backlog, lagMs: 2_400, silenceMs: 2_400, usualFlushMs: 200 }],
   ['one small outcome', { lagMs: 9_000, backlogBytes: 300 }],
   ['a passed probation', { keptUpMs: 2_000 }],
 ])('%s leaves a peer prompt', (_what, facts) => {
@@ -36,7 +36,7 @@ it.each([
   [{ delayMs: 250 }, 'avoided', 'late'],
   [{ ownFault: 'slow-disk', asksToBeAvoided: true }, 'avoided', 'slow-disk'],
   [backlog, 'behind', 'lagging'],
-  [{ ...backlog, lagMs: 1_500, silenceMs: 1_500 }, 'behind', 'lagging'],
+  [{ ...backlog, lagMs: 2_100, silenceMs: 2_100 }, 'behind', 'lagging'],
   [{ ...backlog, lagMs: 1_300, usualFlushMs: 200 }, 'behind', 'lagging'],
   [{ lagMs: 500, silenceMs: 500, backlogBytes: 20e6 }, 'behind', 'lagging'],
   [{ keptUpMs: 100 }, 'behind', 'lagging'],
