@@ -11,3 +11,7 @@ beforeAll(useNoSettings);
 it.each(livesFor('lives of a backup series'))('a series keeps its promises: seed %i', async (seed) => {
   await expect(new Life(seed).run()).resolves.toBeUndefined();
 });
+
+it('a run that loses its only file still passes over its predecessor’s late upload', async () => {
+  await expect(new Life(49_046_457).run()).resolves.toBeUndefined();
+});

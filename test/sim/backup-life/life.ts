@@ -451,8 +451,11 @@ export class Life {
 
   async #check(): Promise<void> {
     const newest = await this.#truth.restore();
-    if (await this.#expect(newest, this.#newest, 'the series has dropped writes without a handover'))
-      this.#newest = newest as State;
+    const isRestorable = await this.#expect(newest, this.#newest, 'the series has dropped writes without a handover');
+    // If a new run loses its only file, the series briefly ends with a late upload that the run has rightly passed over.
+    const isPassedOver =
+      this.#hasLostFile && this.#owner !== undefined && !includes(this.#owner.state, newest as State);
+    if (isRestorable && !isPassedOver) this.#newest = newest as State;
     assert.ok(!this.#drilled.has(this.#newest), 'a drill has taken the series');
     const owners = this.#up.filter(({ continuous, wasCutOff }) => continuous?.stream && !wasCutOff);
     assert.ok(owners.length <= 1, 'a live owner was displaced');
