@@ -1,7 +1,7 @@
-/** `npm run bench -- read-mostly` runs a register of subscribers, in turns with 0.5.0 and replicated PostgreSQL. */
+/** `npm run bench -- read-mostly` runs a register of subscribers, in turns with earlier releases and replicated PostgreSQL. */
 import type { Command } from 'commander';
 import type * as client from '../../client/index.ts';
-import { fifthRelease, load, released, whyMissing } from '../../test/compat/released.ts';
+import { fifthRelease, load, released, sixthRelease, whyMissing } from '../../test/compat/released.ts';
 import { whole, words } from '../options.ts';
 import { Contender } from '../order-entry/contender.ts';
 import { contest, type ContestOptions } from '../order-entry/contest.ts';
@@ -16,8 +16,9 @@ import { registerOn } from './application.ts';
 import { loadOf } from './load.ts';
 import { sqlRegister } from './postgres.ts';
 
-const targets = ['versioned', 'unversioned', '0.5.0', 'serializable'] as const;
+const targets = ['versioned', 'unversioned', '0.6.0', '0.5.0', 'serializable'] as const;
 type Target = (typeof targets)[number];
+const releases: Partial<Record<Target, string>> = { '0.6.0': sixthRelease, '0.5.0': fifthRelease };
 type Options = ContestOptions<Target> & Readonly<Record<'subscribers' | 'nodes' | 'handles', number>>;
 
 async function start(target: Target, options: Options, run: BenchmarkRun): Promise<Contender> {
@@ -25,11 +26,13 @@ async function start(target: Target, options: Options, run: BenchmarkRun): Promi
     const { pool, pids } = await startPostgres(run, 2, { connections: options.callers, settings: serverSettings });
     return new Contender(target, pids, loadOf([sqlRegister(pool)], options.subscribers));
   }
-  const checkout = target === '0.5.0' ? (await released(fifthRelease)).directory : presentCheckout;
+  const release = releases[target];
+  const checkout = release === undefined ? presentCheckout : (await released(release)).directory;
+  const isVersioned = target === 'versioned' || target === '0.6.0';
   const library = await load<typeof client>({ directory: checkout }, 'client/index.js');
   const { cluster } = await run.site({ checkout, size: options.nodes });
   const handles = upTo(options.handles).map(async () =>
-    registerOn(library, run.own(await library.connect({ nodes: cluster.urls })), target === 'versioned'),
+    registerOn(library, run.own(await library.connect({ nodes: cluster.urls })), isVersioned),
   );
   return new Contender(target, cluster.pids, loadOf(await Promise.all(handles), options.subscribers));
 }
@@ -37,16 +40,16 @@ async function start(target: Target, options: Options, run: BenchmarkRun): Promi
 async function compare(options: Options, run: BenchmarkRun): Promise<void> {
   requireAvailable(
     options.target.includes('serializable') ? postgres.missing() : null,
-    options.target.includes('0.5.0') ? whyMissing(fifthRelease) : null,
+    ...options.target.map((target) => (target in releases ? whyMissing(releases[target]) : null)),
   );
   await contest(options, run, (target) => start(target, options, run));
 }
 
 export function registerReadMostly(command: Command): void {
   benchmark(command, 'read-mostly', compare)
-    .description('gets, short lists and updates by a unique index, beside 0.5.0 and PostgreSQL with two standbys')
+    .description('gets, short lists and updates by a unique index, beside earlier releases and PostgreSQL with two standbys')
     .addOption(steadyOption())
-    .option('--target <names>', 'with or without a schema version, 0.5.0, and PostgreSQL', words(targets), targets)
+    .option('--target <names>', 'with or without a schema version, earlier releases, PostgreSQL', words(targets), targets)
     .option('--subscribers <n>', 'number of subscribers, each with three rules', whole(1, 1_000_000), 20_000)
     .option('--nodes <n>', 'number of nodes', whole(1, 15), 3)
     .option('--handles <n>', 'number of database handles, each with its own cache', whole(1, 64), 4)
