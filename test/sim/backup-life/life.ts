@@ -30,6 +30,8 @@ export class Life {
   /** The moments that have been restorable. */
   readonly #moments: { state: State; atMs: number; version: number; run: string }[] = [];
   readonly #drilled = new Set<State>();
+  /** The writes that a new owner has started without, after a warning. */
+  readonly #passedOver = new Set<State>();
   #newest: State;
   #hasLostFile = false;
 
@@ -230,6 +232,8 @@ export class Life {
       assert.ok(hasWarned || includes(fresh.state, owner.state), 'open lacks writes, and has not warned');
     assert.ok(isOpen || this.#faults.store || this.#hasLostFile, 'a deployment has failed without a fault');
     if (isOpen && !(newest instanceof BackupFault)) assert.ok(includes(fresh.state, newest), 'open has lost writes');
+    if (isOpen && hasWarned && owner)
+      for (let state = owner.state; !includes(fresh.state, state); state = state.parent) this.#passedOver.add(state);
   }
 
   /** What the steps in restore-steps.ts work with. */
@@ -452,9 +456,8 @@ export class Life {
   async #check(): Promise<void> {
     const newest = await this.#truth.restore();
     const isRestorable = await this.#expect(newest, this.#newest, 'the series has dropped writes without a handover');
-    // If a new run loses its only file, the series briefly ends with a late upload that the run has rightly passed over.
-    const isPassedOver =
-      this.#hasLostFile && this.#owner !== undefined && !includes(this.#owner.state, newest as State);
+    // If a new run loses its only file, the series ends with the previous owner's late upload until the run stores more.
+    const isPassedOver = this.#hasLostFile && this.#passedOver.has(newest as State);
     if (isRestorable && !isPassedOver) this.#newest = newest as State;
     assert.ok(!this.#drilled.has(this.#newest), 'a drill has taken the series');
     const owners = this.#up.filter(({ continuous, wasCutOff }) => continuous?.stream && !wasCutOff);
