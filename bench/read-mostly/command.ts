@@ -47,9 +47,16 @@ async function compare(options: Options, run: BenchmarkRun): Promise<void> {
 
 export function registerReadMostly(command: Command): void {
   benchmark(command, 'read-mostly', compare)
-    .description('gets, short lists and updates by a unique index, beside earlier releases and PostgreSQL with two standbys')
+    .description(
+      'gets, short lists and updates by a unique index, beside earlier releases and PostgreSQL with two standbys',
+    )
     .addOption(steadyOption())
-    .option('--target <names>', 'with or without a schema version, earlier releases, PostgreSQL', words(targets), targets)
+    .option(
+      '--target <names>',
+      'with or without a schema version, earlier releases, PostgreSQL',
+      words(targets),
+      targets,
+    )
     .option('--subscribers <n>', 'number of subscribers, each with three rules', whole(1, 1_000_000), 20_000)
     .option('--nodes <n>', 'number of nodes', whole(1, 15), 3)
     .option('--handles <n>', 'number of database handles, each with its own cache', whole(1, 64), 4)
