@@ -199,8 +199,10 @@ export class StepAside {
     return this.#isStalling && this.#successors.some(({ session }) => (session?.strain.uselessPercent ?? 0) < limit);
   }
 
+  /** A few brief pauses can fall into half of the windows by chance, so the share of all windows counts too. */
   get #isStalling(): boolean {
-    return 2 * this.#stalledWindows >= this.#stalledShares.length;
+    const isOften = 2 * this.#stalledWindows >= this.#stalledShares.length;
+    return isOften && this.#options.peers.distances.stalledShare >= knobs.stepAside.stalledShareMin;
   }
 
   get #stalledWindows(): number {

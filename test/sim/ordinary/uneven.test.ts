@@ -98,3 +98,12 @@ it('after a death, a commit on slow disks does not wait for the rounds of earlie
   const { calls } = await runUnder({ ...usual, ...disks, ...transfers, nodes: 4, death }, checkout);
   expect(quantileMs(calls, 0.9)).toBeLessThan(1_800);
 });
+
+it.each([
+  { forMs: 150, everyMs: 1_500, suspicions: [] },
+  { forMs: 500, everyMs: 2_500, suspicions: ['n3 steps aside'] },
+])('three pauses make a node step aside only if they are long: %o', async ({ forMs, everyMs, suspicions }) => {
+  const pauses = [0, 1, 2].map((i) => ({ node: 'n3', atMs: 1_000 + i * everyMs, forMs }));
+  const result = await runUnder({ ...usual, valueBytes: 100, perSecond: 10, forMs: 9_000, pauses }, checkout);
+  expect(result.suspicions).toEqual(suspicions);
+});
