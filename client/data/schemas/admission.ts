@@ -13,7 +13,7 @@ import { indexesInForce, indexesToSample, outdated, requireCompatible, requireKe
 import { knownRecord, readRecord, recordFor } from './records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
-import { builtIndexes } from '../indexes/built-indexes.ts';
+import { indexesToMaintain } from '../indexes/built-indexes.ts';
 import { isRecorded, recordIfEmpty } from './first-record.ts';
 import type { Admission } from './writer.ts';
 
@@ -93,7 +93,8 @@ function statedFields(text: string, record: SpaceRecord): Admission['fields'] {
 /** Indexes that were built without a version count as those of version 1. Their fields are not recorded, so the rows are compared. */
 async function refusalByBuiltIndexes(router: Router, space: SpaceDefinition): Promise<DtpError | undefined> {
   const fieldsOf = (name: string): string | undefined => space.indexes.find((index) => index.name === name)?.fields;
-  const built = (await builtIndexes(router, space.name)).map((index) => ({ ...index, fields: fieldsOf(index.name) }));
+  const maintained = await indexesToMaintain(router, space.name);
+  const built = maintained.map((index) => ({ ...index, fields: fieldsOf(index.name) }));
   requireKept(space, built, 1);
   if (schemaVersionFor(space).version === 1) return undefined;
   const indexes = space.indexes.filter((index) => built.some(({ name }) => name === index.name));

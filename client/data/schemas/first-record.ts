@@ -20,7 +20,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { publishStates, reserveNames } from '../tenants/records.ts';
-import { builtIndexes } from '../indexes/built-indexes.ts';
+import { builtIndexes, indexesToMaintain } from '../indexes/built-indexes.ts';
 
 const firstWrite = { phase: 'first write', rows: 0 };
 const waiting = { phase: 'waiting for db.migrate', rows: 0 };
@@ -45,7 +45,7 @@ export async function recordIfEmpty(
     return content === 'empty';
   };
   const lacksBuiltIndex = async (): Promise<boolean> =>
-    (await builtIndexes(router, name)).some((built) => !space.indexes.some((index) => index.name === built.name));
+    (await indexesToMaintain(router, name)).some((built) => !space.indexes.some((index) => index.name === built.name));
   if (record.version === 0) await reserveNames(router, space);
   try {
     // The rows may be those of another first writer. Only db.migrate drops an index.

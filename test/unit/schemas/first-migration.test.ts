@@ -1,0 +1,31 @@
+/** The first migration of a space closes an index, and its process dies before the version is in force. */
+import { expect, it } from 'vitest';
+import { space } from '../../../client/index.ts';
+import { stateKeyOf } from '../../../client/keys/indexes.ts';
+import { inCluster } from '../backup/scene.ts';
+
+const before = space('shop', { by: { city: (row) => row.city, size: (row) => row.size } });
+const changes = {
+  drops: { size: (row) => row.size },
+  changes: { size: (row) => row.size, city: (row) => row.city.toUpperCase() },
+};
+
+it.each([
+  { change: 'drops', hasRows: true },
+  { change: 'drops', hasRows: false },
+  { change: 'changes', hasRows: true },
+])('an older program misses no row that the new version writes: %o', async ({ change, hasRows }) => {
+  const after = space('shop', { version: 2, by: changes[change] });
+  await inCluster(async ({ db, cluster, sleep }) => {
+    const [reader, migrator, writer] = await Promise.all([cluster.connect(), cluster.connect(), cluster.connect()]);
+    await db.set(before(1), { city: 'Oslo', size: 1 });
+    if (!hasRows) await db.delete(before(1));
+    const inBern = () => reader.count(before.by.city.equals('Bern')).catch(({ code }) => code);
+    expect(await inBern()).toBe(0);
+    void migrator.migrate(after);
+    while ((await db.get(stateKeyOf('shop', 'city'))) === false) await sleep(5);
+    cluster.crashClient(migrator);
+    await writer.set(after(2), { city: 'Bern', size: 2 });
+    expect([1, 'index-not-built']).toContain(await inBern());
+  });
+});
