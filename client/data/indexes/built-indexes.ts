@@ -51,6 +51,7 @@ export async function builtIndexes(router: Router, name: string): Promise<IndexI
 /** Readers may still trust an index that the first migration has just closed, so a writer waits before it stops maintaining one. */
 export async function indexesToMaintain(router: Router, name: string): Promise<IndexInForce[]> {
   const states = await readStates(router, name);
-  if (states.some(({ value }) => isClosedState(value))) await pause(router.environment, trustWaitMs);
+  const mayBeTrusted = states.some(({ value }) => isClosedState(value) && value.isNew !== true);
+  if (mayBeTrusted) await pause(router.environment, trustWaitMs);
   return builtAmong(states);
 }

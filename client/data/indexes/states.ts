@@ -30,6 +30,8 @@ export interface BuiltState extends Omit<RecordedIndex, 'name'> {
 /** The migration to this version changes or drops the index. */
 export interface ClosedState {
   readonly closedBy: number;
+  /** The index was not built before, so no reader trusts it. */
+  readonly isNew?: true;
 }
 
 /** A reader's knowledge that an index is built. */

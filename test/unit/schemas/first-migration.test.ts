@@ -29,3 +29,18 @@ it.each([
     expect([1, 'index-not-built']).toContain(await inBern());
   });
 });
+
+it('a writer does not wait for a migration that only adds an index', async () => {
+  const by = { city: (row) => row.city, size: (row) => row.size, name: (row) => row.name };
+  const after = space('shop', { version: 1, by });
+  await inCluster(async ({ db, cluster, sleep }) => {
+    const [migrator, writer] = await Promise.all([cluster.connect(), cluster.connect()]);
+    await db.set(before(1), { city: 'Oslo', size: 1, name: 'a' });
+    void migrator.migrate(after);
+    while ((await db.get(stateKeyOf('shop', 'name'))) === undefined) await sleep(0.05);
+    cluster.crashClient(migrator);
+    const row = { city: 'Bern', size: 2, name: 'b' };
+    await writer.set(after(2), row, { timeoutMs: 500 });
+    expect(await db.get(before(2))).toEqual(row);
+  });
+});

@@ -36,8 +36,10 @@ export function closeIndexes(
 ): boolean {
   let wasOpen = false;
   for (const name of names) {
-    wasOpen ||= states.has(name) && !isClosedState(states.get(name));
-    tx.set(stateKeyOf(space, name), { closedBy: version } satisfies ClosedState);
+    const state = states.get(name);
+    wasOpen ||= state !== undefined && !isClosedState(state);
+    const isNew = isClosedState(state) ? state.isNew : state === undefined;
+    tx.set(stateKeyOf(space, name), { closedBy: version, ...(isNew && { isNew }) } satisfies ClosedState);
   }
   return wasOpen;
 }
