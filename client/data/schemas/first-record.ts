@@ -4,13 +4,14 @@
  * A plain write may commit between the check for emptiness and the record. So the record begins as an unfinished migration, and the
  * space is checked again once nodes refuse such writes. Every versioned writer completes these steps before it writes.
  */
+import { pause } from '../../connection/retry.ts';
 import { claimsOf } from './space-claims.ts';
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import { isBuiltState, isClosedState, type BuiltState } from '../indexes/states.ts';
+import { isBuiltState, isClosedState, type BuiltState, type ClosedState } from '../indexes/states.ts';
 import { stateKeyOf } from '../../keys/indexes.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
-import { contentOfSpace } from '../indexes/trust.ts';
+import { contentOfSpace, trustWaitMs } from '../indexes/trust.ts';
 import { present } from '../../ranges/instant.ts';
 import { entriesOfIndexes, rowsOfSpace } from '../indexes/scan.ts';
 import { routerOf } from '../../router-of.ts';
@@ -45,7 +46,7 @@ export async function recordIfEmpty(
     return content === 'empty';
   };
   const lacksBuiltIndex = async (): Promise<boolean> =>
-    (await indexesToMaintain(router, name)).some((built) => !space.indexes.some((index) => index.name === built.name));
+    (await builtIndexes(router, name)).some((built) => !space.indexes.some((index) => index.name === built.name));
   if (record.version === 0) await reserveNames(router, space);
   try {
     // The rows may be those of another first writer. Only db.migrate drops an index.
@@ -84,9 +85,29 @@ async function markIndexes(
   isEmpty: boolean,
 ): Promise<void> {
   const { version, indexes } = record;
-  const others = (await builtIndexes(routerOf(db), space.name)).filter(
+  const others = (await indexesToMaintain(routerOf(db), space.name)).filter(
     ({ name }) => !space.indexes.some((index) => index.isOfTable && index.name === name),
   );
+  const changeStates = (names: readonly string[], change: (tx: Transaction, name: string) => Promise<void>) =>
+    (db as Handle).transaction(
+      async (tx) => {
+        claimsOf(tx.footprint).addExplicit(space.name, version);
+        await Promise.all(names.map((name) => change(tx, name)));
+      },
+      { maxAttempts: Number.MAX_SAFE_INTEGER },
+    );
+  const close = async (tx: Transaction, name: string): Promise<void> => {
+    const key = stateKeyOf(space.name, name);
+    if (typeof (await tx.get(key)) === 'boolean') tx.set(key, { closedBy: version } satisfies ClosedState);
+  };
+  // A later version may give the rows other entries, while readers without a version still trust the indexes.
+  if (version > 1 && others.length > 0) {
+    await changeStates(
+      others.map(({ name }) => name),
+      close,
+    );
+    await pause(routerOf(db).environment, trustWaitMs);
+  }
   const built = new Map<string, BuiltState>();
   const indexNames = indexes.map(({ name }) => name);
   // Rows that were deleted without the definition have left their entries behind.
@@ -104,11 +125,5 @@ async function markIndexes(
     if (built.has(name)) tx.set(key, built.get(name));
     else tx.delete(key);
   };
-  await (db as Handle).transaction(
-    async (tx) => {
-      claimsOf(tx.footprint).addExplicit(space.name, version);
-      await Promise.all([...names].map((name) => mark(tx, name)));
-    },
-    { maxAttempts: Number.MAX_SAFE_INTEGER },
-  );
+  await changeStates([...names], mark);
 }

@@ -44,3 +44,20 @@ it('a writer does not wait for a migration that only adds an index', async () =>
     expect(await db.get(before(2))).toEqual(row);
   });
 });
+
+it('the first writers of a later version wait for the readers of an empty space', async () => {
+  const after = space('shop', { version: 2, by: changes.changes });
+  await inCluster(async ({ db, cluster, sleep }) => {
+    const [reader, first, second] = await Promise.all([cluster.connect(), cluster.connect(), cluster.connect()]);
+    await db.set(before(1), { city: 'Oslo', size: 1 });
+    await db.delete(before(1));
+    const inBern = () => reader.count(before.by.city.equals('Bern')).catch(({ code }) => code);
+    expect(await inBern()).toBe(0);
+    const begun = first.set(after(2), { city: 'Rome', size: 2 });
+    await sleep(200);
+    await second.set(after(3), { city: 'Bern', size: 3 });
+    expect(await inBern()).toBe('index-not-built');
+    await begun;
+    expect(await second.count(after.by.city.equals('BERN'))).toBe(1);
+  });
+});
