@@ -12,13 +12,13 @@ import { DtpError } from '../../wire/errors.ts';
 import { addNames } from '../../wire/messages/fields.ts';
 import { levelOfSchemaVersions } from '../../wire/messages/space-messages.ts';
 import { writerOf } from '../schemas/handle-state.ts';
-import { isClosedState } from './states.ts';
+import { droppingState, isClosedState } from './states.ts';
 import { trustWaitMs } from './trust.ts';
 
 type States = readonly { readonly key: readonly unknown[]; readonly value: unknown }[];
 
 /** None if the read is refused. Older nodes ask for rights on the indexes, and not only on the space. */
-async function readStates(router: Router, name: string): Promise<States> {
+export async function readStates(router: Router, name: string): Promise<States> {
   const writer = writerOf(router, { name });
   if (!writer.mayReadIndexes) return [];
   const { range } = select([featureFamily('index', name)], router.view.partitions);
@@ -48,10 +48,13 @@ export async function builtIndexes(router: Router, name: string): Promise<IndexI
   return builtAmong(await readStates(router, name));
 }
 
-/** Readers may still trust an index that the first migration has just closed, so a writer waits before it stops maintaining one. */
+/** Whether the index may have been built a moment ago, so that readers still trust it. */
+export const wasBuilt = (state: unknown): boolean =>
+  state === droppingState || (isClosedState(state) && state.isNew !== true);
+
+/** Readers may still trust an index that has just been closed, so a writer waits before it stops maintaining one. */
 export async function indexesToMaintain(router: Router, name: string): Promise<IndexInForce[]> {
   const states = await readStates(router, name);
-  const mayBeTrusted = states.some(({ value }) => isClosedState(value) && value.isNew !== true);
-  if (mayBeTrusted) await pause(router.environment, trustWaitMs);
+  if (states.some(({ value }) => wasBuilt(value))) await pause(router.environment, trustWaitMs);
   return builtAmong(states);
 }

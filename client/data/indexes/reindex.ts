@@ -8,7 +8,7 @@ import { asking } from '../../ranges/page-call.ts';
 import { readMany } from '../../ranges/read-many.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { withFixedExpiry } from '../../wire/values/expiry.ts';
-import { builtState, isClosedState, type DefinedIndex } from './states.ts';
+import { builtState, droppingState, isClosedState, type DefinedIndex } from './states.ts';
 import { stateKeyOf } from '../../keys/indexes.ts';
 import type { KeyPart } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
@@ -100,19 +100,19 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
   let hasChangedState = false;
   const steps = async (): Promise<Reindexed> => {
     const dropped = drop as readonly string[];
+    // Readers may still trust these indexes. Their states stay closed until that ends, so that a writer with a version waits too.
+    let mayBeTrusted = false;
     for (const name of writes ? dropped : []) {
-      await db.delete(stateKeyOf(space.name, name), calls);
+      if (await closeIndex(db, space.name, name, calls)) mayBeTrusted = true;
       forgetUse(router, space.name, name);
       hasChangedState = true;
     }
-    let hasWaited = !writes;
+    if (mayBeTrusted) await pause(router.environment, trustWaitMs);
+    // Without the signal, because a state that is left behind makes those writers wait.
+    for (const name of writes ? dropped : [])
+      await db.delete(stateKeyOf(space.name, name), { timeoutMs: calls.timeoutMs });
     for (const name of dropped) {
       const entries = entriesOfIndex(space.name, name);
-      // Also if the state was absent: another call may have deleted it a moment ago.
-      if (!hasWaited && (await db.list(entries, { ...calls, limit: 1 }).toArray()).length > 0) {
-        await pause(router.environment, trustWaitMs);
-        hasWaited = true;
-      }
       const { removed } = counts;
       const count = (deleted: number): void => void (counts.removed = removed + deleted);
       count(await db.deleteAll(entries, { ...calls, dryRun, onProgress: count }));
@@ -146,6 +146,16 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
     summary: `reindex checked ${counts.rows} rows, added ${counts.added} entries and removed ${counts.removed}`,
     counts: { ...reindexed() },
   }));
+}
+
+/** Resolves to whether readers may still trust the index. */
+async function closeIndex(db: Handle, space: string, name: string, calls: OperationOptions): Promise<boolean> {
+  const key = stateKeyOf(space, name);
+  // A released client may have deleted the state a moment ago.
+  if ((await db.get(key, calls)) === undefined)
+    return (await db.list(entriesOfIndex(space, name), { ...calls, limit: 1 }).toArray()).length > 0;
+  await db.set(key, droppingState, calls);
+  return true;
 }
 
 async function markBuilt(tx: Transaction, defined: DefinedIndex, record?: SpaceRecord): Promise<void> {

@@ -1,7 +1,7 @@
 /**
  * The value of an index's state key, which says for which definitions the index is complete.
  *
- * Without a version it is the index's `isUnique`, and counts as built for version 1. Released clients take the two other forms as
+ * Without a version it is the index's `isUnique`, and counts as built for version 1. Released clients take the other forms as
  * "not built".
  */
 import type { RecordedIndex } from '../../formats/space-record.ts';
@@ -33,6 +33,9 @@ export interface ClosedState {
   /** The index was not built before, so no reader trusts it. */
   readonly isNew?: true;
 }
+
+/** `db.reindex` drops the index, and waits for its readers. Any build may replace this state, which released clients take as absent. */
+export const droppingState = 'dropping';
 
 /** A reader's knowledge that an index is built. */
 export interface Trust {

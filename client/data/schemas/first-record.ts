@@ -8,7 +8,7 @@ import { pause } from '../../connection/retry.ts';
 import { claimsOf } from './space-claims.ts';
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import { isBuiltState, isClosedState, type BuiltState, type ClosedState } from '../indexes/states.ts';
+import { droppingState, isBuiltState, isClosedState, type BuiltState, type ClosedState } from '../indexes/states.ts';
 import { stateKeyOf } from '../../keys/indexes.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import { contentOfSpace, trustWaitMs } from '../indexes/trust.ts';
@@ -21,7 +21,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { publishStates, reserveNames } from '../tenants/records.ts';
-import { builtIndexes, indexesToMaintain } from '../indexes/built-indexes.ts';
+import { builtIndexes, readStates, wasBuilt } from '../indexes/built-indexes.ts';
 
 const firstWrite = { phase: 'first write', rows: 0 };
 const waiting = { phase: 'waiting for db.migrate', rows: 0 };
@@ -85,9 +85,11 @@ async function markIndexes(
   isEmpty: boolean,
 ): Promise<void> {
   const { version, indexes } = record;
-  const others = (await indexesToMaintain(routerOf(db), space.name)).filter(
-    ({ name }) => !space.indexes.some((index) => index.isOfTable && index.name === name),
-  );
+  const states = await readStates(routerOf(db), space.name);
+  const others = states
+    .filter(({ value }) => typeof value === 'boolean' || value === droppingState)
+    .map(({ key }) => String(key[1]))
+    .filter((name) => !space.indexes.some((index) => index.isOfTable && index.name === name));
   const changeStates = (names: readonly string[], change: (tx: Transaction, name: string) => Promise<void>) =>
     (db as Handle).transaction(
       async (tx) => {
@@ -101,13 +103,9 @@ async function markIndexes(
     if (typeof (await tx.get(key)) === 'boolean') tx.set(key, { closedBy: version } satisfies ClosedState);
   };
   // A later version may give the rows other entries, while readers without a version still trust the indexes.
-  if (version > 1 && others.length > 0) {
-    await changeStates(
-      others.map(({ name }) => name),
-      close,
-    );
-    await pause(routerOf(db).environment, trustWaitMs);
-  }
+  const closes = version > 1 && others.length > 0;
+  if (closes) await changeStates(others, close);
+  if (closes || states.some(({ value }) => wasBuilt(value))) await pause(routerOf(db).environment, trustWaitMs);
   const built = new Map<string, BuiltState>();
   const indexNames = indexes.map(({ name }) => name);
   // Rows that were deleted without the definition have left their entries behind.
@@ -115,7 +113,7 @@ async function markIndexes(
   const isClean = (await contentOfSpace(routerOf(db), entries, present, {})) === 'empty';
   for (const { name, ...index } of isEmpty ? indexes : [])
     built.set(name, { ...index, since: version, version, ...(isClean && { isClean }) });
-  const names = new Set([...others.map(({ name }) => name), ...built.keys()]);
+  const names = new Set([...others, ...built.keys()]);
   if (names.size === 0) return;
   const mark = async (tx: Transaction, name: string): Promise<void> => {
     const key = stateKeyOf(space.name, name);

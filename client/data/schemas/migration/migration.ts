@@ -45,6 +45,7 @@ import { finished, inForce, requireCompatible } from '../compatibility.ts';
 import { droppedFieldError, refusalOf, RowCheck, type ExactIndexes } from './check-rows.ts';
 import { behind, keyAfter, progressKeyOf, type Progress } from '../migration-progress.ts';
 import type { Migrated, MigrateProgress } from './types.ts';
+import { isRecorded, recordIfEmpty } from '../first-record.ts';
 import { changeRecord, readRecord } from '../records.ts';
 import { IndexComparison, repairIndexes } from './index-comparison.ts';
 import { rewriteRows, type RewriteJob } from './rewrite-rows.ts';
@@ -146,6 +147,8 @@ export class Migration {
     const progress = await this.#readProgress();
     const record = await readRecord(this.#router, this.#space.name, this.#options.calls);
     requireCompatible(this.#space, record);
+    // A first write may be waiting for the readers of older indexes, and a migration that took its record over would end that wait.
+    if (record.version === this.#version && !isRecorded(record)) await recordIfEmpty(this.#db, this.#space, record);
     if (record.version < this.#version) await this.#putIntoForce(record, progress);
     else if (progress?.phase === 'done') await this.#end();
     else if (progress === undefined && (await isMigrated(this.#db, this.#space, record, this.#options.calls)))
