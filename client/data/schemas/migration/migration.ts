@@ -148,7 +148,10 @@ export class Migration {
     const record = await readRecord(this.#router, this.#space.name, this.#options.calls);
     requireCompatible(this.#space, record);
     // A first write may be waiting for the readers of older indexes, and a migration that took its record over would end that wait.
-    if (record.version === this.#version && !isRecorded(record)) await recordIfEmpty(this.#db, this.#space, record);
+    if (record.version === this.#version && !isRecorded(record)) {
+      this.hasChanged = true;
+      await recordIfEmpty(this.#db, this.#space, record);
+    }
     if (record.version < this.#version) await this.#putIntoForce(record, progress);
     else if (progress?.phase === 'done') await this.#end();
     else if (progress === undefined && (await isMigrated(this.#db, this.#space, record, this.#options.calls)))
