@@ -207,7 +207,10 @@ it('commits are slow, an outcome is unknown, a transaction is in doubt, a client
   // A client holds up to 1 GiB of commits for a node, and nodes that keep up would fail none.
   for (const node of others) node.pause();
   const value = new Uint8Array(500_000);
-  const flood = Array.from({ length: 2_400 }, (_, at) => db.set(['flood', at], value, { timeoutMs: 3_000 }));
+  // The calls may start at two nodes, and meet in one queue only when the paused node is down. A short timeout would end them first.
+  const stop = new AbortController();
+  const flood = Array.from({ length: 2_400 }, (_, at) => db.set(['flood', at], value, { signal: stop.signal }));
+  for (const call of flood) call.catch(({ code }) => code === 'overloaded' && stop.abort());
   const results = await Promise.allSettled(flood);
   for (const node of others) node.resume();
   expect(results.map(({ reason }) => reason?.code)).toContain('overloaded');
