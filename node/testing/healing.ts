@@ -81,6 +81,15 @@ export function unhealed(cluster: SimCluster): string | null {
   return null;
 }
 
+/** A read or commit that a node is coordinating; null if there is none. */
+export function unfinishedCall({ nodes }: SimCluster): string | null {
+  for (const [id, { status }] of nodes) {
+    const { reads, inFlight } = (status as unknown as Status).transactions;
+    if (reads !== 0 || inFlight !== 0) return `${id} has ${reads} reads and ${inFlight} commits in flight`;
+  }
+  return null;
+}
+
 /** Every change has ended by itself: who was to leave is gone and knows it, and nobody keeps what has moved away. */
 export function unfinishedChange({ roster: { view, outcasts }, nodes }: SimCluster): string | null {
   const statuses = [...nodes].map(([id, { status }]) => ({ id, epoch: status['epoch'], ...status['membership'] as ChangeStatus }));

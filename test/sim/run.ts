@@ -1,5 +1,8 @@
 /** One run: builds the cluster of a plan, lets its clients and its faults meet, heals everything, and judges. */
 import { DtpError } from '../../client/wire/errors.ts';
+import type { FullView } from '../../client/wire/placement/full-view.ts';
+import { probation } from '../../node/healing/absences.ts';
+import { withheldIn } from '../../node/healing/compromises.ts';
 import { Tenants } from './access/tenants.ts';
 import { Auditor } from './audit/auditor.ts';
 import type { Outcome } from '../../node/testing/checker/history.ts';
@@ -7,7 +10,7 @@ import { CallDemands } from './call-demands.ts';
 import { Chronicle } from './chronicle.ts';
 import { undisturbedMs, type Client } from '../../node/testing/client.ts';
 import { SimCluster, type MakeNode } from '../../node/testing/cluster.ts';
-import { differencesOnDisk, unfinishedChange, unhealed } from '../../node/testing/healing.ts';
+import { differencesOnDisk, unfinishedCall, unfinishedChange, unhealed } from '../../node/testing/healing.ts';
 import { BatchesStayWhole } from '../../node/testing/monitor/rules/batches.ts';
 import { EndorsementsAreValid } from '../../node/testing/monitor/rules/endorsements.ts';
 import { unreplicated } from '../../node/testing/replication.ts';
@@ -289,6 +292,32 @@ class Run {
     for (const id of cluster.roster.switchedOff) cluster.switchOn(id);
   }
 
+  /**
+   * On a lossy network an operator's change can end with stand-ins, even without self-healing. Their partitions return in
+   * rounds, each after a wait of a minute. So every round that leaves fewer of them gets more time.
+   */
+  async #awaitHealing(): Promise<void> {
+    const cluster = this.#cluster;
+    const { sizes, healing } = this.#plan.shape;
+    // With one row per response, a copy needs a round trip for each row of the history.
+    const copyingMs = sizes?.rowsPerAnswer === 1 ? 2 * healingMsMax : healingMsMax;
+    const hasShortWaits = healing?.probationMsMax !== undefined;
+    let fewest = Infinity;
+    let msMax = copyingMs;
+    const isHealed = (): boolean => unhealed(cluster) === null;
+    const hasEndedRound = (): boolean => {
+      const { view } = cluster.roster;
+      return !hasShortWaits && view.change === null && view.home !== undefined && withheldCount(view) < fewest;
+    };
+    for (;;) {
+      const since = fewest === Infinity ? 'the faults' : 'the last progress';
+      await this.#until(() => isHealed() || hasEndedRound(), msMax, () => `not-healed: ${msMax} ms after ${since}, ${unhealed(cluster)}`);
+      if (isHealed()) return;
+      fewest = withheldCount(cluster.roster.view);
+      msMax = probation.firstMsMax + copyingMs;
+    }
+  }
+
   async #heal(fromMs: number): Promise<void> {
     await this.#healWithoutLost();
     if (this.#workload.settle !== undefined) {
@@ -297,9 +326,7 @@ class Run {
       this.#cluster.addClient('settler', options, async (client) => this.#workload.settle?.(client));
       await this.#until(() => this.#cluster.clientsDone, healingMsMax, () => 'not-settled: unfinished work comes to no end');
     }
-    // With one row per response, a copy needs a round trip for each row of the history.
-    const msMax = this.#plan.shape.sizes?.rowsPerAnswer === 1 ? 2 * healingMsMax : healingMsMax;
-    await this.#until(() => unhealed(this.#cluster) === null, msMax, () => `not-healed: ${msMax} ms after the faults, ${unhealed(this.#cluster)}`);
+    await this.#awaitHealing();
     this.#healedMs = this.#world.nowMs - fromMs;
     this.#cluster.over = false;
     this.#cluster.addClient('reader', { random: this.#random.fork('reader'), hasty: false }, async (client) => {
@@ -335,8 +362,9 @@ class Run {
   }
 
   async #compareDisks(): Promise<void> {
-    // An evacuation may have begun during the last reads.
-    const change = (): string | null => (this.#cluster.roster.hasChanged ? unfinishedChange(this.#cluster) : null);
+    // A change of the view may have begun during the last reads, and its first writes would reach only the nodes that stop last.
+    const change = (): string | null =>
+      this.#cluster.roster.hasChanged ? (unfinishedChange(this.#cluster) ?? unfinishedCall(this.#cluster)) : null;
     await this.#until(() => change() === null, healingMsMax, () => `not-healed: after the last reads, ${change()}`);
     this.#cluster.stop();
     await this.#until(() => this.#cluster.ids.every((id) => !this.#cluster.isRunning(id)), farewellMsMax, () => 'no-stop: a node does not stop when it is asked to');
@@ -364,6 +392,8 @@ class Run {
     }
   }
 }
+
+const withheldCount = (view: FullView): number => [...withheldIn(view).values()].flat().length;
 
 /** The run need not go on: why is known already. */
 class AlreadyFailed {}
