@@ -293,8 +293,8 @@ class Run {
   }
 
   /**
-   * On a lossy network an operator's change can end with stand-ins, even without self-healing. Their partitions return in
-   * rounds, each after a wait of a minute. So every round that leaves fewer of them gets more time.
+   * On a lossy network an operator's change can end with stand-ins, even with the default waits. Their partitions return in
+   * rounds, each after a wait of at least a minute. So every round that leaves fewer of them gets more time.
    */
   async #awaitHealing(): Promise<void> {
     const cluster = this.#cluster;
@@ -364,7 +364,7 @@ class Run {
   async #compareDisks(): Promise<void> {
     // A change of the view may have begun during the last reads, and its first writes would reach only the nodes that stop last.
     const change = (): string | null =>
-      this.#cluster.roster.hasChanged ? (unfinishedChange(this.#cluster) ?? unfinishedCall(this.#cluster)) : null;
+      (this.#cluster.roster.hasChanged ? unfinishedChange(this.#cluster) : null) ?? unfinishedCall(this.#cluster);
     await this.#until(() => change() === null, healingMsMax, () => `not-healed: after the last reads, ${change()}`);
     this.#cluster.stop();
     await this.#until(() => this.#cluster.ids.every((id) => !this.#cluster.isRunning(id)), farewellMsMax, () => 'no-stop: a node does not stop when it is asked to');
