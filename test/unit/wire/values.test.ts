@@ -196,7 +196,8 @@ describe('what can not come back is refused, with the place where it sits:', () 
       new Array(limits.valueBytesMax).fill(1),
       Object.fromEntries(Array.from({ length: 100_000 }, (_, i) => [`key ${i}`, i])),
       1n << BigInt(8 * limits.valueBytesMax),
-      [new Uint8Array(limits.valueBytesMax - 50), new Date(), new Date(), new Date(), new Date(), new Date(), new Date()],
+      // A date on a whole second takes six bytes instead of ten, and these would then fit.
+      [new Uint8Array(limits.valueBytesMax - 50), ...Array.from({ length: 6 }, () => new Date(1_001))],
     ];
     for (const original of tooLarge) {
       expect(() => encodeValue(original)).toThrow(expect.objectContaining({ code: 'value-too-large', details: { allowed: limits.valueBytesMax } }) as DtpError);
