@@ -36,5 +36,5 @@ export const regressions: readonly Regression[] = [
   { seed: 5, workload: 'sagas', story: 'An abort listed the leases with the default timeout instead of that of its transaction.' },
   { seed: 991889017, story: 'An evacuation waited for a joining node that was lost before its first report.' },
   { seed: 192779713, heals: true, story: 'The simulation stopped the nodes during a ballot for the next view, and compared their disks.' },
-  { seed: 963368194, story: 'The simulation allowed two minutes for stand-ins that return in three rounds, each after a wait of a minute.' },
+  { seed: 963368194, story: 'The simulation allowed two minutes for stand-ins that return in three slow rounds.' },
 ];
