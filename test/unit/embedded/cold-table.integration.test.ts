@@ -23,6 +23,13 @@ function evict(directory: string): void {
   execFileSync('dd', [`if=${table}`, 'iflag=nocache', 'count=0', 'status=none']);
 }
 
+/** A background scan after the open may have mapped any one value, which then cannot be evicted. */
+async function getLargeValues(db): Promise<number> {
+  let equal = 0;
+  for (const i of numbers(4)) if (large.equals(await db.get(['large', i]))) equal++;
+  return equal;
+}
+
 /** Each reader, and what it must return. */
 const readers = {
   gets: [async (db) => (await Promise.all(numbers(500).map((i) => db.get(['row', i])))).filter(Boolean).length, 500],
@@ -34,7 +41,7 @@ const readers = {
   'a count': [(db) => db.count(['row']), rows],
   'a family': [(db) => sizeOf(db.list([['log', 0]])), 2_000],
   'a family, backwards': [(db) => sizeOf(db.list([['log', 0]], { reverse: true })), 2_000],
-  'a large value': [async (db) => large.equals(await db.get(['large', 0])), true],
+  'gets of large values': [getLargeValues, 4],
   'a list of large values': [(db) => sizeOf(db.list(['large'])), 4],
   'a family of large values': [(db) => sizeOf(db.list([['files', 0]])), 4],
   'an overwrite of large values': [(db) => change(db, 4, (tx, i) => tx.set(['large', i], 0)), 4],
@@ -90,7 +97,7 @@ describe.each([false, true])('a cold table (encrypted: %s)', (isEncrypted) => {
     expect((await faultsOfOpen(copy, 0)) - withoutReplay).toBeLessThanOrEqual(64);
   });
 
-  const unexpected = isEncrypted ? ['a large value'] : ['a list', 'overwrites'];
+  const unexpected = isEncrypted ? ['gets of large values'] : ['a list', 'overwrites'];
   const cases = [...unexpected.map((name) => [name, true]), ...Object.keys(readers).map((name) => [name, false])];
 
   it.each(cases)('takes at most 64 faults per turn for %s (believed to be warm: %s)', async (name, seemsWarm) => {
