@@ -15,7 +15,7 @@ const checks =
     : {
         eslint: [...eslint, '.'],
         promises: ['oxlint/bin/oxlint', 'client', 'node', 'bench', 'test'],
-        imports: ['dependency-cruiser/bin/dependency-cruise.mjs', 'client', 'node', 'bench', 'test', '.ci/*.mjs'],
+        imports: ['dependency-cruiser/bin/dependency-cruiser.mjs', 'client', 'node', 'bench', 'test', '.ci/*.mjs'],
         format: ['prettier/bin/prettier.cjs', '--check', '--log-level', 'warn', '**/*.{ts,tsx,css,mjs}'],
       };
 

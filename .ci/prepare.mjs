@@ -25,11 +25,10 @@ const partialGoal = { start: 'start', prepare: 'package' }[script];
 /** `npm ci` runs `prepare` too, but it sets up a checkout. */
 const goal = process.env['npm_command'] === 'ci' ? 'all' : (partialGoal ?? 'all');
 
-/** What `engines` in package.json says: `crc32` of node:zlib came with 20.15 and 22.2. */
+/** npm only warns of `engines`, and an older Node.js would fail later with an obscure error. */
 function checkNode() {
-  const [major, minor] = process.versions.node.split('.').map(Number);
-  if ((major === 20 && minor >= 15) || (major === 22 && minor >= 2) || major > 22) return;
-  throw new Failure(`this is Node ${process.versions.node}, and dtp-cluster needs 20.15 or later, or 22.2 or later; install one from nodejs.org`);
+  if (Number.parseInt(process.versions.node) >= 26) return;
+  throw new Failure(`this is Node ${process.versions.node}, and dtp-cluster needs 26 or later; install it from nodejs.org`);
 }
 
 async function prepare() {

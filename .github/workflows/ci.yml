@@ -15,7 +15,7 @@ jobs:
     timeout-minutes: 60
     # The integration tests install Debian's packages. Tests that kill processes need an init to reap them.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --init --shm-size=1g
     strategy:
       fail-fast: false

@@ -15,7 +15,7 @@ jobs:
     timeout-minutes: 360
     # Tests that kill processes need an init to reap them.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --init --shm-size=1g
     strategy:
       fail-fast: false

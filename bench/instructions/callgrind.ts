@@ -35,7 +35,7 @@ const nodeFlags = [
   '--max-semi-space-size=256',
   '--initial-old-space-size=1000',
   // Functions are optimized after a tenth of the usual calls, which shortens the warm-up.
-  process.versions.node.startsWith('20.') ? '--interrupt-budget=6758' : '--invocation-count-for-turbofan=300',
+  '--invocation-count-for-turbofan=300',
 ];
 
 const requestIn = (directory: string): string => path.join(directory, 'warm');

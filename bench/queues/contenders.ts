@@ -2,7 +2,7 @@
 import path from 'node:path';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
-import PgBoss from 'pg-boss';
+import { PgBoss } from 'pg-boss';
 import { open, queue, type Batch, type Database, type Job } from '../../client/index.ts';
 import { freePorts } from '../free-ports.ts';
 import type { Stage } from '../runner/stage.ts';
@@ -156,7 +156,12 @@ export async function pgBoss(stage: Stage): Promise<Contender> {
     title: `pg-boss, PostgreSQL ${/\d+\.\d+/.exec(versionOf(program))?.[0]}`,
     pids: Object.values(servers.processes),
     async fill(count) {
-      await fillBy(count, (messages) => boss.insert(messages.map((each) => ({ name: 'jobs', data: each }))));
+      await fillBy(count, (messages) =>
+        boss.insert(
+          'jobs',
+          messages.map((each) => ({ data: each })),
+        ),
+      );
       // Maintenance between turns, so that finished jobs and stale statistics do not slow it down.
       for (const sql of [`DELETE FROM pgboss.job WHERE state = 'completed'`, 'VACUUM ANALYZE pgboss.job'])
         await boss.getDb().executeSql(sql, []);

@@ -58,7 +58,7 @@ export class GrpcConnection {
     this.#socket = connect({ host: hostname, port: Number(port), noDelay: true });
     let why = 'closed';
     this.#socket
-      .on('data', (chunk) => this.#receive(chunk))
+      .on('data', (chunk: Buffer) => this.#receive(chunk))
       .on('error', ({ message }) => (why = message))
       .on('close', () => {
         for (const { reject } of this.#calls.values()) reject(new Error(`no connection to ${host}: ${why}`));

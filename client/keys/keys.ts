@@ -101,7 +101,7 @@ function writeString(at: number, part: string, position: number, key: Key): numb
   for (let i = 0; i < length; i++) {
     const unit = codeAt(part, i);
     if (unit === 0 || unit > 0x7f) {
-      if (!(part as WellFormable).isWellFormed()) {
+      if (!part.isWellFormed()) {
         throw unsupported(key, position, 'a string with half of a surrogate pair, which is not valid UTF-8');
       }
       return writeBytes(at, partCode.string, Buffer.from(part));
@@ -143,9 +143,6 @@ function encodeBigint(part: bigint, position: number, key: Key): string {
   }
   return binary(pack([part]));
 }
-
-/** Node 20 has it; the ES2023 typings do not. */
-type WellFormable = string & { isWellFormed(): boolean };
 
 const binary = (bytes: Buffer): string => bytes.toString('latin1');
 

@@ -2,8 +2,7 @@
  * Runs a transaction's function in the async context of its caller, and tracks the calls that the function makes.
  *
  * Tracking finds two mistakes: the use of a joined database's pool (pool-use.ts), and `db.set` in place of `tx.set`
- * (self-conflict.ts). Only an AsyncLocalStorage shows who makes a call, and enabling one slows every promise in the process. So few
- * functions are tracked, and the storage is disabled between them.
+ * (self-conflict.ts). Only an AsyncLocalStorage shows who makes a call. Entering one takes time, so few functions are tracked.
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import type { EncodedKey } from '../keys/keys.ts';
@@ -35,8 +34,6 @@ const sampleEvery = 251;
 
 const tracked = new AsyncLocalStorage<{ readonly pools: PoolUse | undefined; readonly watched: Watched | undefined }>();
 const allWatched = new Set<Watched>();
-/** The sampled functions that are running. */
-let running = 0;
 /** Since the last pool became known. Null until the first. */
 let runs: number | null = null;
 let tracksAll = false;
@@ -80,10 +77,7 @@ export class FunctionContext extends AsyncResource {
         pools.isRunning = false;
         // Transactions that start each other would otherwise form an endless chain.
         pools.outer = undefined;
-        running--;
-        disableIfUnused();
       };
-      running++;
       try {
         const result = tracked.run({ ...store, pools }, fn);
         result.then(end, end);
@@ -98,12 +92,8 @@ export class FunctionContext extends AsyncResource {
   }
 }
 
-function disableIfUnused(): void {
-  if (running === 0 && allWatched.size === 0) tracked.disable();
-}
-
 export function unwatch(transaction: Watched): void {
-  if (allWatched.delete(transaction)) disableIfUnused();
+  allWatched.delete(transaction);
 }
 
 export const currentPoolUse = (): PoolUse | undefined => tracked.getStore()?.pools;

@@ -86,7 +86,7 @@ function trySharedLock(descriptor: number): boolean {
   }
 }
 
-/** Loaded at the first lock, so that a program that takes none loads nothing native. 1.6.0 crashes Node.js 20, hence the exact version. */
+/** Loaded at the first lock, so that a program that takes none loads nothing native. */
 function loadAddon(): TryLock {
   if (runtimeFault !== null) throw new Error(runtimeFault);
   if (bun !== '' && process.platform === 'linux') return loadBunLock();

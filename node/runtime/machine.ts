@@ -24,7 +24,7 @@ type Limit = { readonly soft: number | 'unlimited' } | undefined;
 
 /** Systems without such limits report none. */
 interface Report {
-  readonly userLimits?: { readonly open_files?: Limit; readonly virtual_memory_kbytes?: Limit };
+  readonly userLimits?: { readonly open_files?: Limit; readonly virtual_memory_bytes?: Limit };
 }
 
 let limits: Report['userLimits'];
@@ -42,10 +42,7 @@ export function connectionsMax(): number {
 
 /** A message with cause and remedy if the address space is too small for a node, or null. */
 export function addressSpaceFault(): string | null {
-  // Node.js 20 reports bytes under this name. It could not have started with very few bytes, so a small number means
-  // kbytes.
-  const reported = limitOf('virtual_memory_kbytes');
-  const gib = (reported < 2 ** 30 ? reported * 1_024 : reported) / 1_024 ** 3;
+  const gib = limitOf('virtual_memory_bytes') / 1_024 ** 3;
   if (gib >= addressSpaceGiBMin) return null;
   const need = `a node needs ${addressSpaceGiBMin} GiB, most of which never uses memory`;
   return `this process may use ${Math.floor(gib)} GiB of address space, and ${need}. Lift that limit (ulimit -v unlimited).`;

@@ -1,5 +1,5 @@
 /** Regions beside the code of 0.3.0. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import * as plans from '../../client/admin/change-plan.ts';
 import * as placements from '../../client/wire/placement/placement.ts';
@@ -29,7 +29,7 @@ it('without regions, new clusters and changes have the placement of 0.3.0', asyn
     const ours = plans.planFor(full, waits ? { ...request, placement: 'ring' } : request);
     expect(ours.proposal).toStrictEqual(planFor(full, request).proposal);
   });
-  fc.assert(property, { seed: 54, numRuns: 80 });
+  await fc.assert(property, { seed: 54, numRuns: 80 });
   expect(waitingJoins).toBeGreaterThan(0);
 });
 
@@ -41,5 +41,5 @@ it('0.3.0 derives the same routes from the first view, with or without regions',
     const ours = new placements.Placement(viewCheck.validateView(view) as View);
     expect(routesOf(new Placement(validateView(view) as View))).toEqual(routesOf(ours));
   });
-  fc.assert(property, { seed: 54, numRuns: 60 });
+  await fc.assert(property, { seed: 54, numRuns: 60 });
 });

@@ -22,11 +22,11 @@ const compilerOptions = {
 };
 
 /** Returns the compiler's errors, if any. */
-function compile(nodeTypes: string): string {
+function compile(): string {
   const folder = install(presentPackage);
   try {
     mkdirSync(path.join(folder, 'node_modules', '@types'));
-    symlinkSync(path.join(packages, nodeTypes), path.join(folder, 'node_modules', '@types', 'node'), 'junction');
+    symlinkSync(path.join(packages, '@types', 'node'), path.join(folder, 'node_modules', '@types', 'node'), 'junction');
     for (const release of releases)
       copyFileSync(path.join(import.meta.dirname, release, 'uses.ts'), path.join(folder, `${release}.mts`));
     writeFileSync(path.join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.mts'] }));
@@ -38,6 +38,4 @@ function compile(nodeTypes: string): string {
   }
 }
 
-it.each(['@types/node', 'newest-node-types'])('programs of all releases compile with %s', (nodeTypes) =>
-  expect(compile(nodeTypes)).toBe(''),
-);
+it('programs of all releases compile', () => expect(compile()).toBe(''));

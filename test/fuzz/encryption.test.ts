@@ -1,6 +1,6 @@
 /** Seeded mutations of everything that encryption parses. It gives the original, or the expected refusal. */
 import { randomBytes } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { EncryptedFolder } from '../../client/backup/encrypted-folder.ts';
 import { BackupFault } from '../../client/backup/fault.ts';
@@ -31,7 +31,7 @@ function mutationsOf(original) {
     .filter((bytes) => !bytes.equals(original));
 }
 
-it('any input is a key of 32 bytes, or gets a message', () => {
+it('any input is a key of 32 bytes, or gets a message', async () => {
   const inputs = fc.oneof(
     fc.uint8Array({ maxLength: 100 }),
     ...['hex', 'base64'].map((form) => mutationsOf(Buffer.from(masterKeys.current.toString(form)))),
@@ -40,19 +40,19 @@ it('any input is a key of 32 bytes, or gets a message', () => {
     const { key, message } = parseMasterKey(input);
     expect(key?.length ?? typeof message).toBeOneOf([32, 'string']);
   });
-  fc.assert(property, options);
+  await fc.assert(property, options);
 });
 
-it('every random key is accepted in every form', () => {
+it('every random key is accepted in every form', async () => {
   const property = fc.property(fc.nat(), (seed) => {
     const key = keyNamed(String(seed));
     for (const input of [key, ...['hex', 'base64', 'base64url'].map((form) => Buffer.from(`${key.toString(form)}\n`))])
       expect(parseMasterKey(input)).toEqual({ key });
   });
-  fc.assert(property, options);
+  await fc.assert(property, options);
 });
 
-it('a changed keyring never gives other keys', () => {
+it('a changed keyring never gives other keys', async () => {
   const original = Buffer.from(encodeKeyring(cipher.keys, masterKeys.current, fixedBytes));
   const outcomeOf = (bytes) => {
     try {
@@ -64,17 +64,17 @@ it('a changed keyring never gives other keys', () => {
   const property = fc.property(mutationsOf(original), (bytes) => {
     expect(outcomeOf(bytes)).toBeOneOf(['refused', cipher.keys]);
   });
-  fc.assert(property, options);
+  await fc.assert(property, options);
 });
 
-it.each([Buffer.from('d1234key'), metaKey('identity')])('a changed row %s reads as damaged', (key) => {
+it.each([Buffer.from('d1234key'), metaKey('identity')])('a changed row %s reads as damaged', async (key) => {
   const property = fc.property(mutationsOf(encryptRow(cipher, key, content)), (stored) => {
     expect(decryptRow(cipher, key, stored)).toEqual(unauthenticRow());
   });
-  fc.assert(property, options);
+  await fc.assert(property, options);
 });
 
-it('a changed or moved journal block is refused', () => {
+it('a changed or moved journal block is refused', async () => {
   const follows = { sequence: 3, offset: 512 };
   const original = encryptPayload(cipher, content, 3, follows);
   expect(decryptPayload(cipher, original, 3, follows)).toEqual(content);
@@ -84,7 +84,7 @@ it('a changed or moved journal block is refused', () => {
     mutationsOf(original),
     (payload) => decryptPayload(cipher, payload, 3, follows) === null,
   );
-  fc.assert(property, options);
+  await fc.assert(property, options);
 });
 
 it.each(['000001.blocks', 'manifest.json', 'keyring.json'])(
@@ -95,7 +95,7 @@ it.each(['000001.blocks', 'manifest.json', 'keyring.json'])(
       EncryptedFolder.of(disk.folder('b'), { masterKeys: async () => masterKeys, encrypts: true, randomBytes });
     const read = name === 'keyring.json' ? '000001.blocks' : name;
     await open().write(read, content);
-    const property = fc.asyncProperty(mutationsOf(disk.files.get(`b/${name}`)), async (bytes) => {
+    const property = fc.property(mutationsOf(disk.files.get(`b/${name}`)), async (bytes) => {
       disk.files.set(`b/${name}`, bytes);
       const refused = (error) => (error instanceof BackupFault || error instanceof KeyError ? 'refused' : error);
       expect(await open().read(read).catch(refused)).toBeOneOf(['refused', content]);

@@ -1,5 +1,5 @@
 /** Seeded mutations of the ledger's formats. A parser may only throw Malformed, and no altered proof may verify. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { verifyProof } from '../../client/proof.ts';
 import { decodeBlock, encodeBlock, positionAfter } from '../../client/formats/ledger/block.ts';
@@ -45,8 +45,8 @@ function parsed(parse, bytes) {
   }
 }
 
-it.each([0, 3, 10])('no altered proof of entry %i verifies, in either verifier', (index) => {
-  fc.assert(
+it.each([0, 3, 10])('no altered proof of entry %i verifies, in either verifier', async (index) => {
+  await fc.assert(
     fc.property(mutationsOf(proofOf(index)), (bytes) => {
       const inclusion = parsed(decodeInclusion, bytes);
       expect(inclusion === null || encodeInclusion(inclusion).equals(bytes)).toBe(true);
@@ -56,9 +56,9 @@ it.each([0, 3, 10])('no altered proof of entry %i verifies, in either verifier',
   );
 });
 
-it('an altered block is refused or leads to another position, in either verifier', () => {
+it('an altered block is refused or leads to another position, in either verifier', async () => {
   const end = positionAfter(decodeBlock(blocks[2]));
-  fc.assert(
+  await fc.assert(
     fc.property(mutationsOf(blocks[2]), (bytes) => {
       const block = parsed(decodeBlock, bytes);
       expect(block === null || encodeBlock(block).equals(bytes)).toBe(true);
@@ -76,9 +76,9 @@ it.each([
   ['redaction', decodeRedaction, encodeRedaction({ index: 1, note: { version: 1, by: null, reason: 'why' } })],
   ['index row', fingerprintsIn, indexOf(entries)],
   ['summary row', (bytes) => blocksIn(bytes, 0, 0), Buffer.concat(summariesOf([[0, indexOf(entries)]]))],
-])('the parser of a %s throws only Malformed', (_name, parse, original) => {
+])('the parser of a %s throws only Malformed', async (_name, parse, original) => {
   const outcomes = new Set();
-  fc.assert(
+  await fc.assert(
     fc.property(mutationsOf(original), (bytes) => void outcomes.add(parsed(parse, bytes) === null)),
     options,
   );

@@ -9,7 +9,7 @@ import { connect, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pack } from 'msgpackr';
 import { expect, it } from 'vitest';
 import { Tag } from '../../client/wire/messages/messages.ts';
@@ -178,7 +178,7 @@ it('no input from an unauthenticated peer opens a session or harms the node', { 
     'wrong user or secret',
   ]);
   await fc.assert(
-    fc.asyncProperty(visits, async (visit) => {
+    fc.property(visits, async (visit) => {
       const received = await runVisit(
         visit,
         Number(new URL(node.url).port),

@@ -5,7 +5,7 @@
  * the ORM's own transaction, with the exceptions that `interpret` makes. A refusal is a failure if a release got the right result.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { fifthRelease, fourthRelease } from '../compat/released.ts';
 import { orms, poolUsers } from './orms.ts';
@@ -315,16 +315,16 @@ export const cases = (modes) =>
 export function compareWithReferences(setUp, seeds: readonly number[], modes) {
   it.each(cases(modes))('%s on %s %j gives the result of its reference', async (name, dialect, options) => {
     const orm = await setUp(name, dialect, options);
-    const run = (arbitrary, seed) =>
-      expectReference(orm, fc.sample(arbitrary, { seed, numRuns: 1, unbiased: true })[0]);
+    const run = async (arbitrary, seed) =>
+      expectReference(orm, (await fc.sample(arbitrary, { seed, numRuns: 1, plugins: [fc.unbiased()] }))[0]);
     let finished = 0;
     for (const seed of seeds) {
       if (await run(programs(name, dialect), options.prepare === false ? -seed : seed)) finished++;
       if (seed % 3 === 0) await run(indirectPrograms, 1_000 * seed + name.charCodeAt(1));
       if (seed % 3 === 1 && poolUsers.includes(name)) await run(unaffectedPrograms, 1_000 * seed + name.charCodeAt(1));
     }
-    const sampling = { seed: seeds[0] + name.charCodeAt(1), numRuns: seeds.length, unbiased: true };
-    for (const program of poolUsers.includes(name) ? fc.sample(awaitingPrograms(dialect), sampling) : [])
+    const sampling = { seed: seeds[0] + name.charCodeAt(1), numRuns: seeds.length, plugins: [fc.unbiased()] };
+    for (const program of poolUsers.includes(name) ? await fc.sample(awaitingPrograms(dialect), sampling) : [])
       await expectReference(await setUp(name, dialect, { ...options, isHurried: true }), program);
     // Programs that fail in both places compare little.
     expect(finished).toBeGreaterThanOrEqual(seeds.length / 4);

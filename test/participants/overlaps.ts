@@ -2,7 +2,7 @@
  * Interleaves the transactions `a` and `b` and the statements of `pool`, and compares the result with that of three connections.
  * `all` makes a setting for the whole program.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { mysqld } from '../../bench/participants/sql-servers.ts';
 import { fourthRelease } from '../compat/released.ts';
@@ -317,7 +317,7 @@ export function testOverlaps(setUp, isolation, numRuns = 0) {
     if (numRuns > 0)
       it('a generated program has the result of a pool, or is refused and wrong in 0.4.0', async () => {
         let answered = 0;
-        for (const program of fc.sample(interleavings(dialect), { seed: 1, numRuns, unbiased: true })) {
+        for (const program of await fc.sample(interleavings(dialect), { seed: 1, numRuns, plugins: [fc.unbiased()] })) {
           const result = await resultOf(orm, 'joined', program);
           const expected = await resultOf(orm, 'pool', program);
           if (!result.includes('overlaps with')) expect.soft(result, `${program}`).toEqual(expected);

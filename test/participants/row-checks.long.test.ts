@@ -1,6 +1,6 @@
 /** The checks of rows let no wrong result pass, and refuse nothing that only uses its own rows. */
 import { randomUUID } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { steps, textOf } from './differential.ts';
 import { useOrms } from './orm-servers.ts';
@@ -25,13 +25,13 @@ const writeOf = (where, newId) =>
   );
 const query = condition.map((each) => `SELECT id, n FROM accounts WHERE ${each} ORDER BY id`);
 const ownWrite = writeOf(fc.constantFrom('id = 10', 'id = 20'), 15);
-const sample = (...parts) => fc.sample(fc.tuple(...parts), { seed: 1, numRuns: 60, unbiased: true });
+const sample = (...parts) => fc.sample(fc.tuple(...parts), { seed: 1, numRuns: 60, plugins: [fc.unbiased()] });
 
 it('a statement after an own write and a commit of others has the result that it has on a pool', async () => {
   const orm = await setUp('Kysely', 'postgres', { isolation: 'repeatable read' });
   const change = writeOf(fc.constantFrom('id = 30', 'id = 40'), 50);
   let unrepeated = 0;
-  for (const texts of sample(ownWrite, change, fc.oneof(query, writeOf(condition, 25)))) {
+  for (const texts of await sample(ownWrite, change, fc.oneof(query, writeOf(condition, 25)))) {
     let runs = 0;
     const work = async (on) => {
       await orm.nest(on, (inner) => orm.query(inner, texts[0]));
@@ -52,7 +52,7 @@ it('a statement after an own write and a commit of others has the result that it
 it.each(['postgres', 'mysql'])('on %s, a query never sees the write of an open transaction', async (dialect) => {
   const orm = await setUp('Kysely', dialect, { isHurried: true });
   let answered = 0;
-  for (const texts of sample(ownWrite, writeOf(condition, 25), query)) {
+  for (const texts of await sample(ownWrite, writeOf(condition, 25), query)) {
     const work = async (on) => {
       await orm.query(on, texts[0]);
       return orm.nest(on, (inner) => orm.query(inner, texts[1]).then(() => orm.query(on, texts[2])));
@@ -75,7 +75,11 @@ it.each(['read committed', 'repeatable read'])(
       50,
     );
     let answered = 0;
-    for (const texts of sample(writeOf(fc.constantFrom('id = 10', 'id = 20'), 25), outer, fc.oneof(query, ownWrite))) {
+    for (const texts of await sample(
+      writeOf(fc.constantFrom('id = 10', 'id = 20'), 25),
+      outer,
+      fc.oneof(query, ownWrite),
+    )) {
       const body = (on) => async (inner) => {
         await orm.query(inner, texts[0]).then(() => orm.query(on, texts[1]));
         return orm.query(inner, texts[2]);

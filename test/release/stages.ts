@@ -55,7 +55,6 @@ export const releaseCheck: Check = {
   minutesMax: 150,
   stages: [
     tests('ci', 25, ['.ci/run']),
-    tests('newest-node', 2, ['.ci/with-newest-node', 'npm', 'test']),
     tests('upgrade', 4, script('test:long', 'releases', 'test/compat/busy-upgrade.long.test.ts')),
     tests('install', 5, script('test:long', 'tools', 'test/install/from-git.long.test.ts')),
     tests('processes', 22, script('test:long', 'processes', 'members', ...realProcesses)),

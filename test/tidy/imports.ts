@@ -9,7 +9,7 @@ interface Cruised {
   readonly summary: { readonly violations: readonly { readonly from: string; readonly to: string; readonly rule: { readonly name: string } }[] };
 }
 
-const program = path.join(root, 'node_modules/dependency-cruiser/bin/dependency-cruise.mjs');
+const program = path.join(root, 'node_modules/dependency-cruiser/bin/dependency-cruiser.mjs');
 const folders = ['client', 'node', 'bench', 'test', '.ci'];
 
 export async function cruise(directory: string): Promise<{ modules: number; faults: string[] }> {

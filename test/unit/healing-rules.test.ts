@@ -1,5 +1,5 @@
 /** The placement and the moves while members are out. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { planFor } from '../../client/admin/change-plan.ts';
 import { replicasByNode } from '../../client/admin/goal.ts';
@@ -54,7 +54,7 @@ function finish(view: FullView, absent: string[]): FullView {
 }
 
 describe('an evacuation', () => {
-  it('copies only the lost replicas, spreads them evenly, and is undone exactly', () => {
+  it('copies only the lost replicas, spreads them evenly, and is undone exactly', async () => {
     const sizes = [fc.constantFrom(3, 5), fc.integer({ min: 1, max: 4 }), fc.integer({ min: 1, max: 4 })] as const;
     const property = fc.property(...sizes, (replicas, spare, number) => {
       const home = cluster(replicas + spare, replicas);
@@ -69,7 +69,7 @@ describe('an evacuation', () => {
       const returned = finish(step(healed, [], { back: [lost] }).next!, []);
       expect([groupsIn(returned), returned.home]).toEqual([groupsIn(home), undefined]);
     });
-    fc.assert(property, { numRuns: 12, seed: 1 });
+    await fc.assert(property, { numRuns: 12, seed: 1 });
   });
 
   it('switches the partitions with the fewest live replicas first', () => {

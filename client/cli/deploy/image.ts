@@ -20,14 +20,14 @@ const hasEnoughMemory = ({ memory }: Settings): boolean =>
 
 /** The package only names the providers as an optional peer. Node.js finds them in the parent of its folder. */
 const providersStep = `# For roles of EC2, ECS and EKS.
-RUN npm install --prefix /opt --save-exact --ignore-scripts --no-audit --no-fund @aws-sdk/credential-provider-node@3.973.2
+RUN npm install --prefix /opt --save-exact --ignore-scripts --no-audit --no-fund @aws-sdk/credential-provider-node@3.973.8
 `;
 
 export const imageFiles = (settings: Settings): GeneratedFile[] => [
   {
     name: 'Dockerfile',
     content: `# The build context "${packageContext}" is the folder of the installed package.
-FROM node:22-bookworm-slim
+FROM node:26-bookworm-slim
 WORKDIR /opt/dtp-cluster
 COPY --from=${packageContext} package.json ./
 COPY --from=${packageContext} dist/node/image-lock.json ./package-lock.json

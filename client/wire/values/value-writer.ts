@@ -323,7 +323,7 @@ function writeString(string: string, depth: number): void {
       return;
     }
   }
-  if (!(string as WellFormable).isWellFormed()) throw unsupported(string, depth);
+  if (!string.isWellFormed()) throw unsupported(string, depth);
   const bytes = Buffer.byteLength(string);
   reserve(bytes);
   if (bytes >= 0x20 && bytes < 0x100) {
@@ -335,9 +335,6 @@ function writeString(string: string, depth: number): void {
   }
   at += scratch.write(string, at);
 }
-
-/** Node 20 has it; the ES2023 typings do not. */
-type WellFormable = string & { isWellFormed(): boolean };
 
 function reserve(bytes: number): void {
   if (at + bytes > limits.valueBytesMax) throw tooLarge();

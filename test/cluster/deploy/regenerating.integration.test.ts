@@ -55,7 +55,7 @@ it.each([{}, { isEarlier: true, processes: 2, namespace: 'other', gateway: true 
       ['cluster.yaml', /.*enableServiceLinks.*\n/, '', '- StatefulSet.spec.template.spec.enableServiceLinks'],
       ['cluster.yaml', '--json', '--json --weight 2', '--weight 2'],
       ['cluster.yaml', /$/, '# Ask Ann first.\n', '+ # Ask Ann first.'],
-      ['Dockerfile', 'node:22', 'node:24', '+ FROM node:24'],
+      ['Dockerfile', 'node:26', 'node:28', '+ FROM node:28'],
       ['update.sh', 'sleep 2', 'sleep 9', 'sleep 9'],
       ['prometheus-alerts.yaml', /for: \w+/, 'for: 77m', 'for: 77m'],
     ];
@@ -65,7 +65,7 @@ it.each([{}, { isEarlier: true, processes: 2, namespace: 'other', gateway: true 
       expect(read(name)).toContain(to);
     }
     await again({ discardEdits: true });
-    expect(read('Dockerfile')).toContain('node:22');
+    expect(read('Dockerfile')).toContain('node:26');
   },
 );
 

@@ -1,5 +1,5 @@
 /** A partition has passed only if the node has all of the peer's rows, and has reported the rows that the peer lacks. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
@@ -49,7 +49,7 @@ describe.each([5, 6])('at feature level %i', (level) => {
     expect(vanishedKeys(pair)).toEqual(new Set([0, 1, 2, 3].map((n) => keyOf(n, first))));
   });
 
-  it('nothing differs at a pass, however answers are reordered, repeated or lost', () => {
+  it('nothing differs at a pass, however answers are reordered, repeated or lost', async () => {
     const kinds = ['missed', 'older', 'newer', 'deleted', 'collected'] as const;
     const change = fc.tuple(fc.constantFrom(...kinds), fc.nat(2), fc.nat(300), fc.integer({ min: 1, max: 30 }));
     const fates = fc.array(fc.nat(60), { minLength: 50, maxLength: 50 });
@@ -90,7 +90,7 @@ describe.each([5, 6])('at feature level %i', (level) => {
       expect(lacking).toEqual([]);
       expect(vanishedKeys(pair)).toEqual(new Set([...kindOf.keys()].filter((key) => kindOf.get(key) === 'collected')));
     });
-    fc.assert(property, inputsFor('exchanges'));
+    await fc.assert(property, inputsFor('exchanges'));
   });
 });
 

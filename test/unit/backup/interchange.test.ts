@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { parse } from 'csv-parse/sync';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import iconv from 'iconv-lite';
 import { afterAll, describe, expect, it } from 'vitest';
 import { CsvReader, type CsvOptions } from '../../../client/cli/interchange/csv-read.ts';
@@ -189,7 +189,7 @@ it('an export round-trips unchanged, and contains nothing that a spreadsheet wou
     ...kinds.map((value) => fc.array(fc.record({ key, value, expiresAt: fc.option(day, { nil: undefined }) }))),
   );
   await fc.assert(
-    fc.asyncProperty(files, fc.constantFrom(',', ';', '\t'), async (given, separator) => {
+    fc.property(files, fc.constantFrom(',', ';', '\t'), async (given, separator) => {
       const entries = given.map((entry) => entryOf(rowOf(entry, 1, {})));
       const written = await joined(
         writeCsv(() => [entries], { separator, decimal: separator === ';' ? 'comma' : 'point' }),

@@ -1,5 +1,5 @@
 /** The searches and comparisons by which backups and verification leave out most of a large leaf. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { comparePages } from '../../../client/admin/verify-pages.ts';
 import { seekRows } from '../../../client/backup/format2/seek-rows.ts';
@@ -46,7 +46,7 @@ it('a search finds each key of a base in a few blocks', async () => {
 
 it('a search finds the rows in the union of any ranges', () =>
   fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(range, { maxLength: 6 }),
       fc.integer({ min: 1, max: 9 }),
       fc.nat(59),

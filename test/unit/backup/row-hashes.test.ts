@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { BlockReader, BlockWriter } from '../../../client/formats/blocks/block.ts';
 import { checksumInBlock, itemInBlock, itemOf } from '../../../client/formats/blocks/hash.ts';
@@ -8,7 +8,7 @@ const keys = fc.uint8Array({ minLength: 1, maxLength: 90, size: 'max' }).map((ke
 const bytes = fc.uint8Array({ maxLength: 600, size: 'max' });
 const expiring = bytes.map((value) => withExpiry(value, ExpiryKind.after, 5_000));
 
-it('a row has the same checksum and item in a block as outside', () => {
+it('a row has the same checksum and item in a block as outside', async () => {
   const agrees = (key, value) => {
     const writer = new BlockWriter();
     const checksum = writer.add(0, key, 2 ** 45, value);
@@ -18,5 +18,5 @@ it('a row has the same checksum and item in a block as outside', () => {
     expect({ ...itemInBlock(row) }).toEqual({ ...itemOf(key, 2 ** 45, checksum, value === null) });
   };
   const values = fc.oneof(bytes, bytes, expiring, fc.constant(null));
-  fc.assert(fc.property(keys, values, agrees), { seed: 1, numRuns: 300 });
+  await fc.assert(fc.property(keys, values, agrees), { seed: 1, numRuns: 300 });
 });

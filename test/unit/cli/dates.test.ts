@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import { formatDate, parseDate, ZoneMissing } from '../../../client/text/dates.ts';
 import { inputsFor } from '../../effort.ts';
@@ -69,9 +69,9 @@ describe('a time on the command line', () => {
     }
   });
 
-  it('denotes the same moment everywhere, in every spelling', () => {
+  it('denotes the same moment everywhere, in every spelling', async () => {
     const pieces = '2025|-01|-31|-1|/|01|T| |12:00|:30|.5|Z|+01:00|-0500|GMT|EST|Jan|Fri|,|31|PM|(x)'.split('|');
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.constantFrom(...pieces), { minLength: 1, maxLength: 9 }).map((some) => some.join('')),
         (text) => {

@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
 import { duration } from '../../../client/text/duration.ts';
 import { endingOf, exitCodes, exitCodesHelp, InputError } from '../../../client/cli/exit-codes.ts';
@@ -55,9 +55,9 @@ describe('keys on a command line', () => {
     ['"[1]"', '[1]'],
   ])('%s', (word, key) => expect(parseKey(word)).toStrictEqual(key));
 
-  it('come back as they were', () => {
+  it('come back as they were', async () => {
     const part = fc.oneof(fc.string(), fc.double({ noNaN: true }), fc.bigInt(), fc.boolean(), fc.uint8Array());
-    fc.assert(fc.property(fc.oneof(fc.string(), fc.constantFrom('[', '"', ' ["a"]'), fc.array(part, { minLength: 1 })), (key) => {
+    await fc.assert(fc.property(fc.oneof(fc.string(), fc.constantFrom('[', '"', ' ["a"]'), fc.array(part, { minLength: 1 })), (key) => {
       expect(parseKey(formatKey(key))).toStrictEqual(key);
     }), seeding);
   });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   describeWork,
@@ -84,7 +84,7 @@ describe('a progress line', () => {
     expect(describeWork(copying, { ...pace, perSecond: 2 ** 21 }, 100)).toContain(', 2.0 MiB/s, ');
   });
 
-  it('never fills the terminal’s width, whatever the figures are', () => {
+  it('never fills the terminal’s width, whatever the figures are', async () => {
     const count = fc.oneof(fc.nat(), fc.double({ min: 0, max: 1e15, noNaN: true }));
     const none = fc.constant(null);
     const works = fc.record({
@@ -94,7 +94,7 @@ describe('a progress line', () => {
       unit: fc.constantFrom('bytes', 'keys'),
     });
     const paces = fc.record({ perSecond: fc.oneof(count, none), leftMs: fc.oneof(count, none), stillMs: count });
-    fc.assert(
+    await fc.assert(
       fc.property(works, paces, fc.integer({ min: 1, max: 200 }), (each, itsPace, columns) => {
         const line = describeWork(each, itsPace, columns);
         expect(line.length).toBeLessThan(columns);

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { formatTypedJson, parseTypedJson, TypedJsonError } from '../../../client/cli/data/typed-json.ts';
 import { inputsFor } from '../../effort.ts';
@@ -20,8 +20,8 @@ const { value } = fc.letrec<{ value: unknown }>((tie) => ({
 }));
 
 describe('typed JSON', () => {
-  it('brings every value back as it was', () => {
-    fc.assert(fc.property(value, (original) => {
+  it('brings every value back as it was', async () => {
+    await fc.assert(fc.property(value, (original) => {
       // Not toStrictEqual: it takes a key named `constructor` for the type.
       expect(isDeepStrictEqual(parseTypedJson(formatTypedJson(original)), original)).toBe(true);
     }), inputsFor('values'));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pack } from 'fdb-tuple';
 import { describe, expect, it } from 'vitest';
 import { decodeKey, encodeKey, type Key, type KeyPart } from '../../../client/keys/keys.ts';
@@ -52,14 +52,14 @@ function errorOf(value: unknown): DtpError {
 }
 
 describe('encodeKey', () => {
-  it('comes back as it went in', () => {
-    fc.assert(fc.property(key, (original) => {
+  it('comes back as it went in', async () => {
+    await fc.assert(fc.property(key, (original) => {
       expect(tupleOf(decodeKey(encodeKey(original)))).toEqual(tupleOf(original).map(withoutNegativeZero));
     }), inputsFor('keys'));
   });
 
-  it('encodes or refuses a part of any type that ends near the limit', () => {
-    fc.assert(fc.property(part, fc.integer({ min: -2, max: 12 }), (last, surplus) => {
+  it('encodes or refuses a part of any type that ends near the limit', async () => {
+    await fc.assert(fc.property(part, fc.integer({ min: -2, max: 12 }), (last, surplus) => {
       const tail = encodeKey([last]);
       const filler = 'k'.repeat(limits.keyBytesMax - 2 - tail.length + surplus);
       const result = surplus > 0 ? errorOf([filler.slice(12), filler.slice(0, 10), last]).details['actual'] : encodeKey([filler, last]);
@@ -67,8 +67,8 @@ describe('encodeKey', () => {
     }), inputsFor('keys'));
   });
 
-  it('encodes strings, bytes and families as the library does', () => {
-    fc.assert(fc.property(text, bytes.map((each) => Buffer.from(each)), (a, b) => {
+  it('encodes strings, bytes and families as the library does', async () => {
+    await fc.assert(fc.property(text, bytes.map((each) => Buffer.from(each)), (a, b) => {
       expect(encodeKey([[b, a], a, b])).toBe(pack([[b, a], a, b]).toString('latin1'));
     }), inputsFor('keys'));
   });
@@ -78,28 +78,28 @@ describe('encodeKey', () => {
     expect(decodeKey(encodeKey(lazy))).toEqual(['first', '7']);
   });
 
-  it('keeps the documented order, within a type and across types', () => {
-    fc.assert(fc.property(key, key, (a, b) => {
+  it('keeps the documented order, within a type and across types', async () => {
+    await fc.assert(fc.property(key, key, (a, b) => {
       expect(sign(encodeKey(a), encodeKey(b))).toBe(Math.sign(compareTuples(tupleOf(a).map(withoutNegativeZero), tupleOf(b).map(withoutNegativeZero))));
     }), inputsFor('keys'));
   });
 
   it.each([
     ['strings', text], ['bytes', bytes], ['bigints', bigint], ['numbers', number], ['booleans', fc.boolean()],
-  ] as [string, fc.Arbitrary<KeyPart>][])('sorts %s among themselves', (_name, arbitrary) => {
-    fc.assert(fc.property(arbitrary, arbitrary, (a, b) => {
+  ] as [string, fc.Arbitrary<KeyPart>][])('sorts %s among themselves', async (_name, arbitrary) => {
+    await fc.assert(fc.property(arbitrary, arbitrary, (a, b) => {
       expect(sign(encodeKey([a]), encodeKey([b]))).toBe(Math.sign(compareParts(withoutNegativeZero(a), withoutNegativeZero(b))));
     }), inputsFor('keys'));
   });
 
-  it('is the tuple encoding on the short way for numbers', () => {
-    fc.assert(fc.property(fc.double({ noNaN: true }), (value) => {
+  it('is the tuple encoding on the short way for numbers', async () => {
+    await fc.assert(fc.property(fc.double({ noNaN: true }), (value) => {
       expect(encodeKey([value])).toBe(pack([{ type: 'double', value: value + 0 }]).toString('latin1'));
     }), { examples: [[0], [-0], [Infinity], [-Infinity]] });
   });
 
-  it('is one character per byte of the tuple encoding, also on the short way for ASCII', () => {
-    fc.assert(fc.property(fc.oneof(text, fc.string({ unit: 'grapheme-ascii' })), (value) => {
+  it('is one character per byte of the tuple encoding, also on the short way for ASCII', async () => {
+    await fc.assert(fc.property(fc.oneof(text, fc.string({ unit: 'grapheme-ascii' })), (value) => {
       expect(encodeKey(value)).toBe(pack([value]).toString('latin1'));
       expect(encodeKey([value, value])).toBe(pack([value, value]).toString('latin1'));
     }), inputsFor('keys'));

@@ -1,5 +1,5 @@
 /** Checks families, selectors and cursors against their definitions in terms of tuples. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeParts, KeyDecoder } from '../../../client/keys/key-parts.ts';
 import { encodeKey, type Key, type KeyPart } from '../../../client/keys/keys.ts';
@@ -33,7 +33,7 @@ function begins(whole: unknown, start: unknown): boolean {
 }
 
 describe('a key of a family', () => {
-  it('round-trips unchanged, and is stored in its family’s partition', () => {
+  it('round-trips unchanged, and is stored in its family’s partition', async () => {
     const part = fc.oneof(
       fc.string(),
       fc.constantFrom(...plain),
@@ -41,7 +41,7 @@ describe('a key of a family', () => {
       fc.bigInt(),
       fc.uint8Array(),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(part, { minLength: 1, maxLength: 4 }), fc.array(part, { maxLength: 3 }), (family, rest) => {
         const encoded = encodeKey([family, ...rest]);
         expect(decodeParts(encoded)).toEqual([family, ...rest]);

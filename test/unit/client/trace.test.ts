@@ -1,5 +1,5 @@
 /** One story from several nodes' events: no effect before its cause, whatever the clocks say; and how it reads. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { describeStory } from '../../../client/cli/output/story-text.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
@@ -97,9 +97,9 @@ describe('a story', () => {
     expect(describeStory(story, plain).join('\n')).not.toContain('The clock of');
   });
 
-  it('never has an effect before its cause, with any clocks and any memory missing', () => {
+  it('never has an effect before its cause, with any clocks and any memory missing', async () => {
     const clock = fc.double({ min: -100, max: 100, noNaN: true });
-    fc.assert(fc.property(clock, clock, clock, fc.subarray(['n1', 'n2', 'n3']), fc.nat(6), (n1, n2, n3, nodes, lost) => {
+    await fc.assert(fc.property(clock, clock, clock, fc.subarray(['n1', 'n2', 'n3']), fc.nat(6), (n1, n2, n3, nodes, lost) => {
       const told = commit({ n1, n2, n3 }).told.map(({ node, rows }) => ({ node, rows: nodes.includes(node) ? rows.slice(node === 'n1' ? lost : 0) : [] }));
       const order = storyOf(id, told).events.map(short);
       for (const { node, rows } of told) expect(order.filter((event) => event.startsWith(node))).toHaveLength(rows.length);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { compareBallots, noBallot, type Ballot } from '../../../node/commit/ballot.ts';
 import { HybridClock } from '../../../node/commit/clock.ts';
@@ -13,13 +13,13 @@ class Wall {
 }
 
 describe('the hybrid clock', () => {
-  it('always goes on, however the wall clock jumps and whatever it is told', () => {
+  it('always goes on, however the wall clock jumps and whatever it is told', async () => {
     const step = fc.oneof(
       fc.record({ do: fc.constant('next' as const) }),
       fc.record({ do: fc.constant('jump' as const), ms: fc.double({ min: -1e7, max: 1e7, noNaN: true }) }),
       fc.record({ do: fc.constant('observe' as const), timestamp: fc.nat(2 ** 45) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
         const wall = new Wall();
         const clock = new HybridClock(wall);
@@ -83,8 +83,8 @@ describe('the hybrid clock', () => {
 describe('ballots', () => {
   const ballot = fc.record({ round: fc.nat(3), proposer: fc.constantFrom('', 'n1', 'n10', 'n2') });
 
-  it('are in one total order, by round and then by proposer', () => {
-    fc.assert(
+  it('are in one total order, by round and then by proposer', async () => {
+    await fc.assert(
       fc.property(ballot, ballot, ballot, (a: Ballot, b: Ballot, c: Ballot) => {
         expect(Math.sign(compareBallots(a, b))).toBe(0 - Math.sign(compareBallots(b, a)));
         expect(compareBallots(a, b) === 0).toBe(a.round === b.round && a.proposer === b.proposer);

@@ -1,7 +1,7 @@
 /** The table in memory, the idle ticks, inline writes and the socket. */
 import { mkdirSync, readdirSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { IdleTicks } from '../../../node/embedded/idle-ticks.ts';
 import { InlineWrites } from '../../../node/embedded/inline-writes.ts';
@@ -12,7 +12,7 @@ import { RealDisk } from '../../../node/runtime/real-disk.ts';
 import { MemoryRuntime } from '../store/memory-runtime.ts';
 import { newPath } from './helpers.ts';
 
-it('every version of the table in memory equals a sorted map', () => {
+it('every version of the table in memory equals a sorted map', async () => {
   const keyOf = (number) => Buffer.from([number >> 2, number & 3]);
   const number = fc.nat(1_023);
   const run = fc.tuple(number, fc.nat(400), fc.boolean());
@@ -38,7 +38,7 @@ it('every version of the table in memory equals a sorted map', () => {
       expect([table.get(keyOf(from))?.[0], table.bytes]).toEqual([model.get(from), 3 * model.size]);
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 40 });
+  await fc.assert(property, { seed: 1, numRuns: 40 });
 });
 
 it('ticks are rare while the node is idle, and on time under load', () => {

@@ -1,6 +1,6 @@
 import { mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
 import { ReadOnlyDisk } from '../../../node/embedded/read-only-disk.ts';
 import { RealDisk } from '../../../node/runtime/real-disk.ts';
@@ -14,7 +14,8 @@ const anyKey = fc
 const anyValue = fc
   .tuple(fc.constantFrom(0, 9, 300, 2_100, 9_000), fc.nat())
   .map(([bytes, content]) => Buffer.alloc(bytes, String(content)));
-const putsOf = (seed: number): Put[] => fc.sample(fc.tuple(anyKey, fc.option(anyValue)), { seed, numRuns: 400 });
+const putsOf = (seed: number): Promise<Put[]> =>
+  fc.sample(fc.tuple(anyKey, fc.option(anyValue)), { seed, numRuns: 400 });
 const write = (table: Table, puts: Put[]) => new Promise((done) => table.write(puts, done));
 const whole = [Buffer.of(0), Buffer.alloc(9, 255)] as const;
 
@@ -22,7 +23,7 @@ async function filled(): Promise<{ directory: string; table: Table }> {
   const directory = newPath();
   const table = new RealDisk(directory).openTable();
   onTestFinished(() => new Promise<void>((done) => table.close(done)));
-  for (const seed of [1, 2]) await write(table, putsOf(seed));
+  for (const seed of [1, 2]) await write(table, await putsOf(seed));
   return { directory, table };
 }
 
@@ -36,10 +37,13 @@ it('reads what LMDB reads, also with changes in memory', async () => {
   const { directory } = await filled();
   const { table: reference } = await filled();
   const table = diskOf(directory).openTable();
-  for (const each of [table, reference]) await write(each, putsOf(3));
-  for (const [key] of [1, 3, 4].flatMap(putsOf))
+  for (const each of [table, reference]) await write(each, await putsOf(3));
+  for (const [key] of (await Promise.all([1, 3, 4].map(putsOf))).flat())
     expect(table.get(key)?.toString()).toBe(reference.get(key)?.toString());
-  for (const [from, to, isReverse] of fc.sample(fc.tuple(anyKey, anyKey, fc.boolean()), { seed: 5, numRuns: 30 })) {
+  for (const [from, to, isReverse] of await fc.sample(fc.tuple(anyKey, anyKey, fc.boolean()), {
+    seed: 5,
+    numRuns: 30,
+  })) {
     const rowsOf = (each: Table) =>
       [...each.range(from, to, isReverse)].map(({ key, value }) => key.toString('hex') + value.toString());
     expect(rowsOf(table)).toEqual(rowsOf(reference));
@@ -85,7 +89,7 @@ it('reads no page after another commit, and reports a truncated file', async () 
   const { directory, table } = await filled();
   const disk = diskOf(directory);
   expect(disk.isOutdated()).toBe(false);
-  await write(table, putsOf(3));
+  await write(table, await putsOf(3));
   expect(disk.isOutdated()).toBe(true);
   expect(() => [...disk.openTable().range(...whole)]).toThrow('another process');
   truncateSync(path.join(directory, 'data/data.mdb'), 65_536);

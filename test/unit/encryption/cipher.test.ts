@@ -1,5 +1,5 @@
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Ccm } from '../../../client/formats/encryption/ccm.ts';
 import { Cipher } from '../../../client/formats/encryption/cipher.ts';
@@ -37,11 +37,11 @@ describe('CCM', () => {
         expectAsOpenSsl(2 ** 32 - 1, Buffer.alloc(plain, 'plain'), Buffer.alloc(associated, 'associated'));
   });
 
-  it('gives the bytes of OpenSSL for any message', () => {
+  it('gives the bytes of OpenSSL for any message', async () => {
     const bytes = (maxLength) => fc.uint8Array({ maxLength, size: 'max' });
     const nonces = fc.integer({ min: 0, max: 2 ** 32 - 1 });
     const property = fc.property(nonces, bytes(300), bytes(60), expectAsOpenSsl);
-    expect(() => fc.assert(property, inputsFor('values'))).not.toThrow();
+    await expect(fc.assert(property, inputsFor('values'))).resolves.toBeUndefined();
   });
 });
 
@@ -69,7 +69,7 @@ describe('a cipher', () => {
     expect(String(cipher.decrypt(encrypted, place))).toBe('twenty bytes of text');
   });
 
-  it('gives the same results for many messages at once, with sessions that change and damage among them', () => {
+  it('gives the same results for many messages at once, with sessions that change and damage among them', async () => {
     const lengths = fc.array(fc.oneof({ weight: 20, arbitrary: fc.nat(390) }, fc.nat(3_000)), {
       maxLength: 300,
       size: 'max',
@@ -89,7 +89,7 @@ describe('a cipher', () => {
       const expected = plains.map((plain, i) => (isDamaged(i) ? null : plain));
       expect(inHex(together.decryptAll(encrypted, places))).toEqual(inHex(expected));
     });
-    fc.assert(property, inputsFor('messages'));
+    await fc.assert(property, inputsFor('messages'));
   });
 
   it('repeats no nonce in clones, in later sessions, or with a new data key', () => {

@@ -1,5 +1,5 @@
 /** Clusters with regions and zones, as views. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fullViewOf, type FullView } from '../../../client/wire/placement/full-view.ts';
 import type { View } from '../../../client/wire/placement/view.ts';
 import { checkConfig } from '../../../node/config.ts';

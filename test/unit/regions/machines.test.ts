@@ -1,5 +1,5 @@
 /** The placement of several members per machine. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { planFor } from '../../../client/admin/change-plan.ts';
 import { checkMemory } from '../../../client/cli/local/node-processes.ts';
@@ -27,14 +27,14 @@ function cluster(sizes: number[], zones = 0) {
 
 const machinesOf = (group: readonly string[]) => new Set(group.map((id) => id.split('-')[0])).size;
 
-it('no machine gets two replicas of a partition, at the start or after a join', () => {
+it('no machine gets two replicas of a partition, at the start or after a join', async () => {
   const sizes = fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 3, maxLength: 5 });
   const property = fc.property(sizes, fc.nat(3), (counts, zones) => {
     const view = cluster(counts, zones);
     const { goal } = planFor(view, { join: [node('m0-9', 'm0', view.members[0].zone)] }).proposal;
     expect(new Set([...groupsIn(view), ...groupsIn(goal)].map(machinesOf))).toEqual(new Set([3]));
   });
-  fc.assert(property, { seed: 1, numRuns: 20 });
+  await fc.assert(property, { seed: 1, numRuns: 20 });
 });
 
 it.each([1, 2, 7])('a member that joins machines of %i waits for its partners, and the chain stays', (size) => {

@@ -1,5 +1,5 @@
 /** Placement over regions, compared with an exhaustive search for the best group. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { planFor } from '../../../client/admin/change-plan.ts';
 import { groupsIn, type FullView } from '../../../client/wire/placement/full-view.ts';
@@ -10,7 +10,7 @@ import { without } from '../../../client/wire/without.ts';
 import { nextView } from '../../../node/moves/next-view.ts';
 import { configured, founded, namesIn, views } from './layouts.ts';
 
-const check = (property: (view: View) => void): void =>
+const check = (property: (view: View) => void): Promise<void> =>
   fc.assert(fc.property(views(['eu', 'us', 'asia', '', 'EU', 'africa']), property), { seed: 54, numRuns: 60 });
 
 /** The replicas per region and then per zone, largest first. A better spread sorts earlier. */

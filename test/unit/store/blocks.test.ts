@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { BlockReader, BlockWriter } from '../../../client/formats/blocks/block.ts';
@@ -275,7 +275,7 @@ describe('a block that is taken in', () => {
     }
   });
 
-  it('keeps rows, digests and index consistent amid commits, removals, checkpoints and crashes', () => {
+  it('keeps rows, digests and index consistent amid commits, removals, checkpoints and crashes', async () => {
     const key = fc.nat(24).map((i) => `k${i}`);
     const action = fc.oneof(
       fc.record({ block: fc.uniqueArray(key, { maxLength: 8 }), age: fc.nat(3) }),
@@ -312,7 +312,7 @@ describe('a block that is taken in', () => {
       expectConsistent(opened.store);
       expect(indexed(opened.store)).toEqual(expect.arrayContaining(stored(opened.store).map(([name]) => name)));
     });
-    fc.assert(property, { numRuns: 60, seed: 1 });
+    await fc.assert(property, { numRuns: 60, seed: 1 });
   });
 });
 

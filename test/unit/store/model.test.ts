@@ -3,7 +3,7 @@
  * a prefix of the records ever appended, and that prefix holds every record whose action ran. Now and then tombstones are collected: then a
  * deleted key may be absent, and nothing from before may bring it back.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Key } from '../../../client/wire/messages/transaction.ts';
 import { Kind, type JournalRecord } from '../../../node/store/records.ts';
@@ -258,9 +258,9 @@ function expectSameDigestsInAnyOrder({ store }: Life): void {
 }
 
 describe('a store under random writes, checkpoints, disk troubles, crashes and restarts', () => {
-  it('comes back as a prefix of what was appended, with everything that was acknowledged', () => {
+  it('comes back as a prefix of what was appended, with everything that was acknowledged', async () => {
     const total = { crashes: 0, checkpoints: 0, failures: 0, collected: 0 };
-    fc.assert(fc.property(fc.array(action, { minLength: 20, maxLength: 400, size: 'max' }), (actions) => {
+    await fc.assert(fc.property(fc.array(action, { minLength: 20, maxLength: 400, size: 'max' }), (actions) => {
       const { crashes, checkpoints, failures, collected } = run(actions);
       total.crashes += crashes;
       total.checkpoints += checkpoints;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BlockWriter } from '../../../client/formats/blocks/block.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
@@ -70,7 +70,7 @@ describe('the segments of a large leaf', () => {
     expectTrueSums(store);
   });
 
-  it('match their rows after any writes, blocks, removals and crashes', () => {
+  it('match their rows after any writes, blocks, removals and crashes', async () => {
     const key = fc.nat(120);
     const step = fc.oneof(
       fc.tuple(fc.constantFrom('write', 'write', 'delete', 'remove', 'block'), key, fc.integer({ min: 1, max: 40 })),
@@ -107,7 +107,7 @@ describe('the segments of a large leaf', () => {
       divideAll(opened);
       expect(faultsOf(closeStore(opened))).toEqual([]);
     });
-    fc.assert(property, inputsFor('divided leaves'));
+    await fc.assert(property, inputsFor('divided leaves'));
   });
 
   it('are searched for recent rows only up to the end of a range', () => {

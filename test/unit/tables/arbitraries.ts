@@ -1,5 +1,5 @@
 /** Random items and expressions over a few names, so that paths often exist. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 type Text = fc.Arbitrary<string>;
 

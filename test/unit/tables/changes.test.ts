@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { matches } from '../../../client/gateway/expressions/conditions.ts';
 import { parseExpressions } from '../../../client/gateway/expressions/request.ts';
@@ -127,14 +127,14 @@ test('a batch of gets ends early after many small values', () =>
     });
   }));
 
-test('contains finds long parts of repetitive text', () => {
+test('contains finds long parts of repetitive text', async () => {
   const text = (length: number) =>
     fc.string({
       unit: fc.constantFrom('a'.repeat(90), `${'a'.repeat(89)}b`),
       minLength: length,
       maxLength: length + 2,
     });
-  for (const [whole, part] of fc.sample(fc.tuple(text(12), text(3)), { seed: 1, numRuns: 300 })) {
+  for (const [whole, part] of await fc.sample(fc.tuple(text(12), text(3)), { seed: 1, numRuns: 300 })) {
     const request = { FilterExpression: 'contains(whole, :p)', ExpressionAttributeValues: item({ ':p': part }) };
     expect(matches(parseExpressions(request, 'FilterExpression').condition, item({ whole }))).toBe(
       whole.includes(part),
@@ -276,7 +276,7 @@ test.each(Object.entries(ascending))('queries on %s keys give exactly the matchi
       fc.array(fc.constantFrom(...values), { minLength: 3, maxLength: 3 }),
       fc.boolean(),
     );
-    for (const [[IndexName, equality, name], range, [p, ...bounds], ScanIndexForward] of fc.sample(query, {
+    for (const [[IndexName, equality, name], range, [p, ...bounds], ScanIndexForward] of await fc.sample(query, {
       seed: 1,
       numRuns: 100,
     })) {

@@ -1,6 +1,6 @@
 /** Sends the same random expressions to the operations and to dynalite, an independent implementation of the API. */
 import { once } from 'node:events';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { open } from '../../../client/index.ts';
 import { requireLibrary } from '../../libraries.ts';
@@ -52,7 +52,10 @@ test.each(Object.entries(expressions))(
       Promise.all([api.call(operation, body).catch((error) => error.type), theirs(operation, body)]);
     const Key = { id: { S: 'a' } };
     let accepted = 0;
-    for (const [text, attributes, all] of fc.sample(fc.tuple(expression, item, values), { seed: 1, numRuns: 400 })) {
+    for (const [text, attributes, all] of await fc.sample(fc.tuple(expression, item, values), {
+      seed: 1,
+      numRuns: 400,
+    })) {
       await both('PutItem', { Item: { ...Key, ...attributes } });
       const request = {
         Key,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ApiError } from '../../../client/gateway/api-error.ts';
 import { matches } from '../../../client/gateway/expressions/conditions.ts';
@@ -25,17 +25,17 @@ function run(request, before) {
   return matches(condition, before) && project(update ? applyUpdate(update, before).item : before, projection);
 }
 
-test('numeric keys keep every digit and their order, whatever part follows', () => {
+test('numeric keys keep every digit and their order, whatever part follows', async () => {
   const property = fc.property(digits, fc.oneof(fc.bigInt(-9n, 9n), digits), exponent, (base, distance, e) => {
     const a = parseNumber(`${base}e${e}`);
     const b = parseNumber(`${base + distance}e${e}`);
     expect(decimalOfParts(numberParts(b))).toBe(b);
     expect(encodeKey([...numberParts(a), Infinity]) < encodeKey([...numberParts(b), ''])).toBe(Big(a).lt(b));
   });
-  fc.assert(property, runs);
+  await fc.assert(property, runs);
 });
 
-test('every attribute is read as it was written, whatever it replaces', () => {
+test('every attribute is read as it was written, whatever it replaces', async () => {
   const attribute = attributeOf(fc.constantFrom('a', '__proto__', '$decimal', '$object', '$set', '$map'), {
     S: fc.oneof(fc.string({ unit: 'binary' }), fc.constant('1.5')),
     N: fc.tuple(digits, exponent).map(([n, e]) => parseNumber(`${n}e${e}`)),
@@ -49,10 +49,10 @@ test('every attribute is read as it was written, whatever it replaces', () => {
     );
     expect(parser.size).toBe(sizeOf(given));
   });
-  fc.assert(property, runs);
+  await fc.assert(property, runs);
 });
 
-test('a value that is read and written back keeps its types', () => {
+test('a value that is read and written back keeps its types', async () => {
   const leaves = [
     fc.string(),
     fc.bigInt(),
@@ -64,19 +64,19 @@ test('a value that is read and written back keeps its types', () => {
   const property = fc.property(fc.anything({ values: leaves, withMap: true, withSet: true, maxDepth: 2 }), (value) => {
     expect(encodeValue(toValue(toAttribute(value), value)).join()).toBe(encodeValue(value).join());
   });
-  fc.assert(property, runs);
+  await fc.assert(property, runs);
 });
 
 test.each(Object.entries(expressions))(
   'a damaged %s is evaluated or refused, and never changes its input',
-  (parameter, expression) => {
+  async (parameter, expression) => {
     const insertion = fc.oneof(
       fc.constantFrom(...'()[].,#:=<+- ', '', ' NOT ', 'size(', 'constructor(', ' SET ', ':a'),
       fc.string({ unit: 'binary', maxLength: 2 }),
     );
     const edits = fc.array(fc.tuple(fc.nat(), fc.nat(4), insertion), { minLength: 1, maxLength: 2 });
     const outcomes = new Set();
-    for (const [valid, changes, before, all] of fc.sample(fc.tuple(expression, edits, item, values), runs)) {
+    for (const [valid, changes, before, all] of await fc.sample(fc.tuple(expression, edits, item, values), runs)) {
       const text = changes.reduce(
         (s, [at, cut, added]) => s.slice(0, at % s.length) + added + s.slice((at % s.length) + cut),
         valid,

@@ -1,5 +1,5 @@
 /** Data that clients of the gateway share with TypeScript. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { responseTo } from '../../../client/gateway/errors.ts';
@@ -90,7 +90,7 @@ test('every attribute reads back as it was sent or the write is refused, whateve
       minLength: 20,
       maxLength: 20,
     });
-    for (const [schema, steps] of fc.sample(fc.tuple(schemas, cases), { seed: 1, numRuns: 80 })) {
+    for (const [schema, steps] of await fc.sample(fc.tuple(schemas, cases), { seed: 1, numRuns: 80 })) {
       const db = await cluster.connect();
       const api = apiOf(db, schema && space('things', schema));
       for (const [old, sent, kind] of steps) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { messageBundles } from '../../../client/wire/messages/bundles.ts';
 import { decodeFrame, encodeFrame } from '../../../client/wire/messages/codec.ts';
@@ -11,7 +11,7 @@ const decide = (number: number): Message => [Tag.decide, 'n1', 7, number, 900 + 
 const singles = [Tag.prepare, Tag.vote, Tag.accept, Tag.accepted, Tag.decide] as const;
 
 describe('bundles', () => {
-  it('decode to their parts, in the same order, for any mix of messages', () => {
+  it('decode to their parts, in the same order, for any mix of messages', async () => {
     const message = fc
       .tuple(fc.constantFrom(...singles, Tag.recover), fc.constantFrom('n1', 'n2'), fc.nat(1), fc.nat(), fc.nat(9))
       .map(
@@ -25,7 +25,7 @@ describe('bundles', () => {
             ...(names === 0 ? [{ later: 1 }] : []),
           ] as unknown as Message,
       );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(message, { minLength: 40, maxLength: 80 }), (messages) => {
         expect(messageBundles.unpack(decodeFrame(encodeFrame(messageBundles.pack(messages))))).toEqual(
           decodeFrame(encodeFrame(messages)),

@@ -1,5 +1,5 @@
 import { Packr } from 'msgpackr';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   BadFrame, decodeBody, decodeFrame, encodeBody, encodeFrame, encodeFrames, estimatedBytes,
@@ -64,13 +64,13 @@ describe('a frame', () => {
     expect(plain(decodeFrame(copy.subarray(7, 7 + frame.length)))).toEqual(plain(allSamples));
   });
 
-  it('splits what exceeds its target size or count, losing and reordering nothing', () => {
+  it('splits what exceeds its target size or count, losing and reordering nothing', async () => {
     const message = fc.oneof(
       fc.nat(200_000).map((size): Message => [Tag.prepare, 'n1', 1, 1, 1, 1, 0, new Uint8Array(size)]),
       fc.nat().map((number): Message => [Tag.giveUp, number]),
       fc.string({ minLength: 1, maxLength: 300, unit: 'binary-ascii' }).map((key): Message => [Tag.get, 1, 1, 1, [key, key]]),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(message, { maxLength: 40 }), (messages) => {
         const frames = encodeFrames(messages);
         expect(frames.flatMap(decodeFrame).map(estimatedBytes)).toEqual(messages.map(estimatedBytes));
@@ -174,8 +174,8 @@ describe('a transaction body', () => {
   const version = fc.maxSafeNat();
   const value = fc.option(fc.uint8Array({ maxLength: 300 }), { nil: null });
 
-  it('comes back as it was', () => {
-    fc.assert(
+  it('comes back as it was', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(key, version), { maxLength: 20 }), fc.array(fc.tuple(key, value), { maxLength: 20 }), (reads, writes) => {
         const body: Body = [reads.flat(), writes.flat()];
         expect(plain(decodeBody(encodeBody(body)))).toEqual(plain(body));

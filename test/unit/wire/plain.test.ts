@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Packr, Unpackr } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
 import { BadEncoding, readPlain } from '../../../client/wire/messages/plain-reader.ts';
@@ -36,8 +36,8 @@ function expectAsLibrary(value: unknown): void {
 }
 
 describe('plain MessagePack', () => {
-  it('is written and read as by the library', () => {
-    fc.assert(
+  it('is written and read as by the library', async () => {
+    await fc.assert(
       fc.property(values, (value) => expectAsLibrary(value)),
       { numRuns: 1_000, ...seeding },
     );
@@ -54,16 +54,16 @@ describe('plain MessagePack', () => {
     expect(read(Buffer.from('94ca3fc00000d001d10100d3ffffffffffffffff', 'hex'))).toEqual([1.5, 1, 256, -1]);
   });
 
-  it('decodes invalid UTF-8 as Node.js does, without reading past the string', () => {
+  it('decodes invalid UTF-8 as Node.js does, without reading past the string', async () => {
     const texts = fc.array(fc.constantFrom(2, 0x61, 0x80, 0xbf, 0xc0, 0xc1, 0xc2, 0xc3, 0xc4, 0xe2), { maxLength: 4 });
     const check = (text: number[]): void => {
       expect(read(Uint8Array.of(0x92, 0xa0 | text.length, ...text, 0x80))).toEqual([Buffer.from(text).toString(), {}]);
     };
-    fc.assert(fc.property(texts, check), { numRuns: 1_000, ...seeding });
+    await fc.assert(fc.property(texts, check), { numRuns: 1_000, ...seeding });
   });
 
-  it('refuses a value that is cut anywhere', () => {
-    fc.assert(
+  it('refuses a value that is cut anywhere', async () => {
+    await fc.assert(
       fc.property(values, fc.nat(), (value, cut) => {
         const bytes = writePlain(value);
         expect(() => read(bytes.subarray(0, cut % bytes.length))).toThrow(BadEncoding);

@@ -1,5 +1,5 @@
 import vm from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pack as referencePack, Unpackr } from 'msgpackr';
 import { describe, expect, it, vi } from 'vitest';
 import { BadFrame } from '../../../client/wire/messages/codec.ts';
@@ -51,8 +51,8 @@ const { value } = fc.letrec((tie) => ({
 }));
 
 describe('a value', () => {
-  it('comes back exactly as it was, whatever it is made of', () => {
-    fc.assert(
+  it('comes back exactly as it was, whatever it is made of', async () => {
+    await fc.assert(
       fc.property(value, (original) => identical(original, roundTrip(original))),
       inputsFor('values'),
     );

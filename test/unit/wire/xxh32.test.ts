@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import xxhash from 'xxhash-wasm';
 import { xxh32 } from '../../../client/wire/placement/xxh32.ts';
@@ -11,11 +11,11 @@ describe('xxh32 agrees with the reference', () => {
     const texts = Array.from({ length: 70 }, (_, length) => 'a{}~'.repeat(20).slice(0, length));
     expect(texts.map(xxh32)).toEqual(texts.map((text) => h32(text)));
   });
-  it('for the characters of encoded keys, and all others', () => {
+  it('for the characters of encoded keys, and all others', async () => {
     const bytes = fc
       .array(fc.integer({ min: 0, max: 255 }), { maxLength: 100 })
       .map((units) => String.fromCharCode(...units));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(bytes, fc.string({ unit: 'binary' })), (text) => {
         expect(xxh32(text)).toBe(h32(text));
       }),

@@ -23,20 +23,9 @@ export interface HandlerScope {
 
 /** `uses` counts the transactions that have committed a start, by database and subject. */
 const scopes = new AsyncLocalStorage<HandlerScope & { uses?: Map<string, number> }>();
-let openScopes = 0;
 
-/** On Node.js 20 and 22, an enabled storage slows every promise of the process. So it is enabled only while jobs are running. */
-export async function keepingScopes<R>(fn: () => R): Promise<Awaited<R>> {
-  openScopes++;
-  try {
-    return await fn();
-  } finally {
-    if (--openScopes === 0) scopes.disable();
-  }
-}
-
-export function withOrigin<R>(scope: HandlerScope, fn: () => R): Promise<Awaited<R>> {
-  return keepingScopes(() => scopes.run(scope, fn));
+export async function withOrigin<R>(scope: HandlerScope, fn: () => R): Promise<Awaited<R>> {
+  return await scopes.run(scope, fn);
 }
 
 /** Stands for the attempt at a job or step whose code is running. */

@@ -9,7 +9,7 @@ import { noEffects, type Completions, type Effects } from './completion.ts';
 import type { Consumer } from './consumer.ts';
 import type { Failures, Fault } from './failures.ts';
 import { isCancellation, jobCancelled, leaseLost } from './lease.ts';
-import { keepingScopes, withOrigin, type HandlerScope } from '../rows/handler-origin.ts';
+import { withOrigin, type HandlerScope } from '../rows/handler-origin.ts';
 import { causeOfJobs, identityOf, ownerOf, type Cause, type Start } from '../rows/origin.ts';
 import { AttemptRounds } from '../rows/rounds.ts';
 import { clusterAnswers, codeOf, isA, isClusterTimeout, isRefusal } from './outage.ts';
@@ -241,12 +241,7 @@ export class JobRun<Message> {
   }
 
   /** Resolves when the outcome is recorded. Never rejects. */
-  run(): Promise<void> {
-    // A handler may return without awaiting its transaction.
-    return keepingScopes(() => this.#run());
-  }
-
-  async #run(): Promise<void> {
+  async run(): Promise<void> {
     const { consumer, failures } = this.#context;
     const failure = await new Promise<{ error: unknown; isAtFault: boolean } | undefined>((resolve) => {
       const fail = (error: unknown): void => resolve({ error, isAtFault: this.#isAtFault });

@@ -12,7 +12,7 @@ import { overlapAdvice, transactionFailed, type SavepointHost, type Statement } 
 import { isRowWrite, OvertakingWrites } from './overtaking-writes.ts';
 import { IndirectUse, shapeOf } from './indirect-use.ts';
 import type { OrmNested } from '../lender.ts';
-import { enclosingLevels, OrmNesting, runInLevel, untrack, type Level } from '../orms/nesting.ts';
+import { enclosingLevels, OrmNesting, runInLevel, type Level } from '../orms/nesting.ts';
 import { SessionLocks } from './session-locks.ts';
 import { SpareReads, writesMax, type Sent } from './spare-reads.ts';
 import type { Guard } from '../sql-driver.ts';
@@ -141,7 +141,7 @@ export class Savepoints<Result> {
     const nested = Object.assign(level, {
       commit: async () =>
         level.settings && this.#inTurn(borrower, async () => level.settings?.end().catch(unlessAborted)),
-      detach: () => ((level.hasCallback = false), untrack(level)),
+      detach: () => void (level.hasCallback = false),
     });
     try {
       return await runInLevel(level, () => work(nested));

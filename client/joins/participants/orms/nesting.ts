@@ -3,7 +3,7 @@
  * the ORM's own transaction. This module adds two things: overlapping transactions wait in a queue, and local settings end with theirs.
  *
  * A transaction that starts inside the callback of another must not wait for it. The callback may start it on the outer object, so
- * only the async context tells the two cases apart. Tracking it slows every promise in the process, so it is on only while needed.
+ * only the async context tells the two cases apart.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
@@ -35,7 +35,6 @@ export interface Level {
 
 const none: ReadonlySet<Level> = new Set();
 const context = new AsyncLocalStorage<ReadonlySet<Level>>();
-const tracked = new Set<Level>();
 
 /** The transactions to which the calling code belongs. */
 export function enclosingLevels(parent?: Level): ReadonlySet<Level> {
@@ -43,14 +42,8 @@ export function enclosingLevels(parent?: Level): ReadonlySet<Level> {
   return parent === undefined ? current : new Set([...current, ...parent.ancestors, parent]);
 }
 
-/** Call `untrack` when no more code of the transaction can run. */
 export function runInLevel<T>(level: Level, work: () => T): T {
-  tracked.add(level);
   return context.run(new Set([...level.ancestors, level]), work);
-}
-
-export function untrack(level: Level): void {
-  if (tracked.delete(level) && tracked.size === 0) context.disable();
 }
 
 /** The open transactions of one connection. */

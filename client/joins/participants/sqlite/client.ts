@@ -25,7 +25,7 @@ export function pathOf(database: SqliteDatabase): string {
   return (Object.values(database.prepare('PRAGMA database_list').get() as object)[2] as string | null) ?? '';
 }
 
-/** Undefined before Node.js 22.16. */
+/** Undefined for an object that neither driver has made. */
 export function isInTransaction(database: SqliteDatabase): boolean | undefined {
   const { inTransaction, isTransaction } = database as { inTransaction?: boolean; isTransaction?: boolean };
   return inTransaction ?? isTransaction;

@@ -23,7 +23,7 @@ const readOnlyCode = 8;
 
 export function fileOf(database: SqliteDatabase, name: string): string {
   if (typeof database?.prepare !== 'function' || isInTransaction(database) === undefined) {
-    const expected = 'a database of better-sqlite3, or of node:sqlite in Node.js 22.16 or later';
+    const expected = 'a database of better-sqlite3 or node:sqlite';
     throw new DtpError('invalid-argument', `sqlite() takes ${expected}, or a function that opens one.`);
   }
   const file = pathOf(database);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { KeyQueue, lookedAtMax, meet, passedMax, placeFor, type Place } from '../../../../node/commit/coordinator/key-queue.ts';
 import { inputsFor } from '../../../effort.ts';
@@ -22,8 +22,8 @@ describe('the queue of keys', () => {
     { weight: 2, arbitrary: fc.record({ do: fc.constant('leave' as const), which: fc.nat() }) },
   );
 
-  it('gives turns to whoever conflicts with nobody that has one: nobody is forgotten, woken twice, or passed too often', () => {
-    fc.assert(
+  it('gives turns to whoever conflicts with nobody that has one: nobody is forgotten, woken twice, or passed too often', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const queue = new KeyQueue();
         const guests: Guest[] = [];
@@ -123,8 +123,8 @@ describe('the queue of keys', () => {
     expect(served).toBe(20_000);
   });
 
-  it('serves all when each leaves within its own turn', () => {
-    fc.assert(
+  it('serves all when each leaves within its own turn', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.subarray(keys), fc.subarray(keys)), { minLength: 1, maxLength: 40 }), (footprints) => {
         const queue = new KeyQueue();
         const served: number[] = [];

@@ -1,17 +1,17 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Numbers } from '../../../../node/commit/coordinator/numbers.ts';
 import { inputsFor } from '../../../effort.ts';
 
 describe('the numbers of transactions', () => {
-  it('are never granted twice, used twice, or used below the watermark that was told', () => {
+  it('are never granted twice, used twice, or used below the watermark that was told', async () => {
     const step = fc.oneof(
       { weight: 1, arbitrary: fc.record({ do: fc.constant('grant' as const), who: fc.nat(3) }) },
       { weight: 1, arbitrary: fc.record({ do: fc.constant('revoke' as const), who: fc.nat(3) }) },
       { weight: 8, arbitrary: fc.record({ do: fc.constant('take' as const), who: fc.nat(3), skip: fc.nat(400) }) },
       { weight: 2, arbitrary: fc.record({ do: fc.constant('takeAny' as const), who: fc.nat(3), number: fc.nat(5_000) }) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const numbers = new Numbers<number>();
         const granted = new Map<number, { from: number; to: number }[]>();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LockTable } from '../../../../node/commit/replica/locks.ts';
 import { inputsFor } from '../../../effort.ts';
@@ -29,8 +29,8 @@ const step = fc.oneof(
 );
 
 describe('the lock table', () => {
-  it('holds, shares, refuses and wakes as a plain model does', () => {
-    fc.assert(
+  it('holds, shares, refuses and wakes as a plain model does', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const table = new LockTable<Footprint>();
         const model = new Model();
