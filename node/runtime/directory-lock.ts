@@ -5,7 +5,7 @@
  * directory's device and inode, so that socket is held too. It is visible in one network namespace only.
  */
 import { createHash } from 'node:crypto';
-import { mkdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdirSync, rmSync, statSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import type { Server } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -58,10 +58,7 @@ export async function lockName(what: string, platform: NodeJS.Platform = process
   return servers && { release: () => closeAll(servers) };
 }
 
-/**
- * Node.js 20 pads an abstract name with zeros and later versions do not, so both spellings are bound. Node.js 20 cannot bind the
- * short one, and looks for it in the kernel's list instead.
- */
+/** An old release may run on Node.js 20, which pads an abstract name with zeros, so both spellings are bound. */
 async function bindAbstract(name: string): Promise<Server[] | null> {
   // Bun refuses a name of the full length.
   if (process.versions['bun'] !== undefined) return bind(`\0${name}`).then((server) => server && [server]);
@@ -69,17 +66,8 @@ async function bindAbstract(name: string): Promise<Server[] | null> {
   if (padded === null) return null;
   const short = await bind(`\0${name}`);
   if (short !== null) return [padded, short];
-  if (!isListed(name)) return [padded];
   await closeAll([padded]);
   return null;
-}
-
-function isListed(name: string): boolean {
-  try {
-    return readFileSync('/proc/net/unix', 'latin1').includes(` @${name}\n`);
-  } catch {
-    return false;
-  }
 }
 
 async function bindPath(name: string, platform: NodeJS.Platform): Promise<Server[] | null> {

@@ -5,7 +5,6 @@ import os from 'node:os';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
-import { transformSync } from 'rolldown/utils';
 import { npm } from '../npm.ts';
 import { root } from '../tidy/sources.ts';
 
@@ -70,9 +69,9 @@ export class Project {
   }
 
   async runTypeScript(program: string, variables: NodeJS.ProcessEnv): Promise<string> {
-    this.write('first.mjs', transformSync('first.mts', program).code);
+    this.write('first.mts', program);
     const env = { ...process.env, ...variables };
-    return (await execute(process.execPath, ['first.mjs'], { cwd: this.directory, env })).stdout;
+    return (await execute(process.execPath, ['first.mts'], { cwd: this.directory, env })).stdout;
   }
 
   write(file: string, text: string): void {

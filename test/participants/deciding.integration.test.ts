@@ -1,6 +1,5 @@
 /** A PostgreSQL with default settings and SQLite decide the transactions of an embedded database. */
 import { mkdtempSync, rmSync } from 'node:fs';
-import { isBuiltin } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
 import { Kysely, SqliteDialect } from 'kysely';
@@ -116,7 +115,7 @@ describe('PostgreSQL', () => {
   });
 });
 
-describe.each(['better-sqlite3', ...(isBuiltin('node:sqlite') ? ['node:sqlite'] : [])])('%s', (kind) => {
+describe.each(['better-sqlite3', 'node:sqlite'])('%s', (kind) => {
   const driver = requireLibrary.resolve(kind);
   let files = 0;
   const newFile = (): string => path.join(directory, `${kind.slice(0, 4)}${files++}.db`);

@@ -41,6 +41,7 @@ export function idsOfCertificates(folder: string): string[] {
 const formerLines = [
   /^# Written by dtp init .* kubectl apply -k \.$/,
   /\.image: dtp-cluster:0\.\d\.0$/,
+  /^FROM node:22-bookworm-slim$/,
   /: \S+\) exec dtp node --id "\$POD" --listen :\d+ \S+ \/data --json( --(processes|url|join|machine) \S+| --no-url-check)* ;;$/,
   /\.(test|exec\.command)\[\]: (node|-e|fetch\('http.*|Promise\.all\(\["http.*)$/,
   /\.livenessProbe\.failureThreshold: 6$/,
@@ -55,7 +56,7 @@ const laterLines = [
   /^ConfigMap\.|\[members\]|\.env\[DTP_|\.initialDelaySeconds:|\.labels\.dtp-cluster\./,
   /\.(image|user|dtp-cluster|test\[\]|exec\.command\[\]|livenessProbe\.failureThreshold): /,
   /\[node\]\.(command\[\]|readinessProbe\.httpGet\.path): /,
-  /^# With 1, a member|^ENV DTP_REQUIRE_MEMORY=|^# For roles of|^RUN npm install --prefix \/opt /,
+  /^FROM |^# With 1, a member|^ENV DTP_REQUIRE_MEMORY=|^# For roles of|^RUN npm install --prefix \/opt /,
 ];
 
 /** Lines that 0.3.0 lacks too. */

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { deploy } from '../../../client/cli/deploy/deploy.ts';
-import { fifthRelease, load, released } from '../../compat/released.ts';
+import { fifthRelease, load, released, sixthRelease } from '../../compat/released.ts';
 import { useProjects } from './folders.ts';
 import { validResources } from './kubernetes-schema.ts';
 
@@ -46,6 +46,15 @@ it('settings and additions to kustomization.yaml survive', async () => {
   });
 });
 
+it.each([fifthRelease, sixthRelease])('the older Node.js in the Dockerfile of %s is no edit', async (commit) => {
+  const project = newProject();
+  const earlier = await load(await released(commit), 'client/cli/deploy/deploy.js');
+  await earlier.deploy('compose', { out: project.folder, cluster: 'shop' });
+  expect(project.read('Dockerfile')).toContain('FROM node:22-');
+  await deploy('compose', { out: project.folder, force: true });
+  expect(project.read('Dockerfile')).toContain('FROM node:26-');
+});
+
 it.each([{}, { isEarlier: true, processes: 2, namespace: 'other', gateway: true }])(
   'edits are refused with the difference, after %j',
   async (first) => {
@@ -55,7 +64,7 @@ it.each([{}, { isEarlier: true, processes: 2, namespace: 'other', gateway: true 
       ['cluster.yaml', /.*enableServiceLinks.*\n/, '', '- StatefulSet.spec.template.spec.enableServiceLinks'],
       ['cluster.yaml', '--json', '--json --weight 2', '--weight 2'],
       ['cluster.yaml', /$/, '# Ask Ann first.\n', '+ # Ask Ann first.'],
-      ['Dockerfile', 'node:26', 'node:28', '+ FROM node:28'],
+      ['Dockerfile', /node:\d+/, 'node:28', '+ FROM node:28'],
       ['update.sh', 'sleep 2', 'sleep 9', 'sleep 9'],
       ['prometheus-alerts.yaml', /for: \w+/, 'for: 77m', 'for: 77m'],
     ];

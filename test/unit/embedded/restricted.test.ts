@@ -3,13 +3,9 @@ import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { newPath } from './helpers.ts';
 
-const permission = process.allowedNodeEnvironmentFlags.has('--permission')
-  ? '--permission'
-  : '--experimental-permission';
-
 it.each([
-  [[permission, '--allow-fs-read=*']],
-  [[permission, '--allow-fs-read=*', '--allow-addons']],
+  [['--permission', '--allow-fs-read=*']],
+  [['--permission', '--allow-fs-read=*', '--allow-addons']],
   [['--no-addons']],
 ])('open names the flags as the cause under %j', (flags) => {
   const program = `import { open } from 'dtp-cluster'; await open(process.argv[1]).catch((error) => console.log(error.message));`;
