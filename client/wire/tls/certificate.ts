@@ -10,9 +10,9 @@ export const uriOf = ({ cluster, kind, name }: Subject): string =>
   `dtp://${cluster}/${kind}/${encodeURIComponent(name)}`;
 
 /** `type` is `URI` or `DNS`, for example. Node.js quotes unusual names as JSON and escapes their commas, so splitting is safe. */
-export function alternativeNames({ subjectAltName }: X509Certificate, type: string): string[] {
-  // Contrary to its declared type, the field is null if the extension is damaged.
-  const entries = subjectAltName?.split(', ') ?? [];
+export function alternativeNames(certificate: X509Certificate, type: string): string[] {
+  // The getter throws if the extension is damaged.
+  const entries = tryOr(() => certificate.subjectAltName?.split(', '), undefined) ?? [];
   const names = entries.filter((entry) => entry.startsWith(`${type}:`)).map((entry) => entry.slice(type.length + 1));
   return names.map((name) => (name.startsWith('"') ? (JSON.parse(name) as string) : name));
 }
