@@ -138,7 +138,7 @@ export async function pgBoss(stage: Stage): Promise<Contender> {
     let isStopped = false;
     const running = Array.from({ length: count }, async () => {
       while (!isStopped) {
-        const batch = await boss.fetch('jobs', { batchSize, priority: false });
+        const batch = await boss.fetch('jobs', { batchSize });
         if (batch.length > 0)
           await boss.complete(
             'jobs',

@@ -131,7 +131,7 @@ export class Cache {
 }
 
 /**
- * A view would keep its whole frame alive, and a copy from Node's pool the 8 KiB around it. A buffer of its own is slow to allocate.
+ * A view would keep its whole frame alive, and a copy from Node's pool the 64 KiB around it. A buffer of its own is slow to allocate.
  * So a value is kept as a Latin-1 string, unless it has its memory to itself already.
  */
 function detached(value: Uint8Array): Uint8Array | string {

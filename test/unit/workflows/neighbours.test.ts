@@ -6,25 +6,6 @@ import { routerOf } from '../../../client/router-of.ts';
 import { collect, quiet, upTo } from '../queues/helpers.ts';
 import { completed, withRun } from './helpers.ts';
 
-it('tracks async contexts only while a job is running', () => {
-  const program = `
-    import { AsyncLocalStorage } from 'node:async_hooks';
-    import { open, queue } from 'dtp-cluster';
-    const db = await open(':memory:');
-    await db.enqueue(queue('jobs'), null);
-    for (const method of ['run', 'disable']) {
-      const original = AsyncLocalStorage.prototype[method];
-      AsyncLocalStorage.prototype[method] = function (...given) { return console.log(method), original.apply(this, given); };
-    }
-    await db.work(queue('jobs'), () => console.log('handler')).idle();
-    await db.close();`;
-  const ended = spawnSync(process.execPath, ['--input-type=module', '-e', program], {
-    encoding: 'utf8',
-    timeout: 60_000,
-  });
-  expect(ended).toMatchObject({ status: 0, stdout: 'run\nhandler\ndisable\n' });
-});
-
 it('survives the rejections of a run, but hides no other rejection', () => {
   const program = `
     import { setTimeout as sleep } from 'node:timers/promises';

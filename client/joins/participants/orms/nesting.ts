@@ -20,6 +20,7 @@ export interface Level {
   /** The transactions in which it began, of any connection. */
   readonly ancestors: ReadonlySet<Level>;
   readonly settings: LocalSettings | undefined;
+  isOpen: boolean;
   hasCallback: boolean;
   /** Another transaction has stopped waiting for it. */
   isOvertaken: boolean;
@@ -73,15 +74,18 @@ export class OrmNesting {
     return others.length > 0;
   }
 
-  open(ancestors: ReadonlySet<Level>, settings: LocalSettings | undefined, isBesideOthers: boolean): Level {
-    const isOvertaking = this.overtake(ancestors) || isBesideOthers;
-    const state = { hasCallback: true, isOvertaken: false, isMixed: false, isDisturbed: false };
+  open(enclosing: ReadonlySet<Level>, settings: LocalSettings | undefined, isBesideOthers: boolean): Level {
+    const isOvertaking = this.overtake(enclosing) || isBesideOthers;
+    const state = { isOpen: true, hasCallback: true, isOvertaken: false, isMixed: false, isDisturbed: false };
+    // Transactions that start each other would otherwise form an endless chain.
+    const ancestors = new Set([...enclosing].filter(({ isOpen }) => isOpen));
     const level = { ancestors, settings, isOvertaking, texts: new Set<string>(), ...state };
     this.#open.push(level);
     return level;
   }
 
   close(level: Level): void {
+    level.isOpen = false;
     const index = this.#open.indexOf(level);
     for (const later of this.#open.slice(index + 1)) later.isMixed ||= later.isOvertaking;
     this.#open.splice(index, 1);
