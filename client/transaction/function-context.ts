@@ -32,7 +32,13 @@ const firstRuns = 1_000;
 /** A prime, so that a periodic workload does not hide a function. */
 const sampleEvery = 251;
 
-const tracked = new AsyncLocalStorage<{ readonly pools: PoolUse | undefined; readonly watched: Watched | undefined }>();
+interface Tracked {
+  readonly pools: PoolUse | undefined;
+  /** A context outlives its transaction, which refers to its caller's context. A strong reference would form a chain. */
+  readonly watched: WeakRef<Watched> | undefined;
+}
+
+const tracked = new AsyncLocalStorage<Tracked>();
 const allWatched = new Set<Watched>();
 /** Since the last pool became known. Null until the first. */
 let runs: number | null = null;
@@ -63,7 +69,7 @@ export class FunctionContext extends AsyncResource {
     if (!isSampled && watched === undefined) return this.runInAsyncScope(fn);
     return this.runInAsyncScope(() => {
       const outer = tracked.getStore();
-      const store = { pools: outer?.pools, watched: watched ?? outer?.watched };
+      const store = { pools: outer?.pools, watched: watched === undefined ? outer?.watched : new WeakRef(watched) };
       if (watched !== undefined) allWatched.add(watched);
       if (!isSampled) return tracked.run(store, fn);
       const pools: PoolUse = {
@@ -108,5 +114,5 @@ export const isAnyWatched = (): boolean => allWatched.size > 0;
 
 /** Must be called when a write starts, in its caller's async context. */
 export function reportWrite(key: EncodedKey): void {
-  tracked.getStore()?.watched?.wroteOutside(key);
+  tracked.getStore()?.watched?.deref()?.wroteOutside(key);
 }

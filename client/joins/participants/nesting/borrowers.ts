@@ -1,5 +1,5 @@
 /** The state that savepoints.ts keeps for each borrower: code that uses a joined connection as if it had come from a pool. */
-import type { Level } from '../orms/nesting.ts';
+import type { Enclosing } from '../orms/nesting.ts';
 import type { Scope, Statement } from './host.ts';
 import type { OpenWork, Sent } from './spare-reads.ts';
 import { harmless, isSavepointCommand, traitsOf, type Traits } from './statement-traits.ts';
@@ -42,7 +42,7 @@ export interface Nested extends Modes, OpenWork {
 export interface Call<Result> {
   readonly borrower: Borrower;
   readonly statement: Statement<Result>;
-  readonly enclosing: ReadonlySet<Level>;
+  readonly enclosing: Enclosing;
   readonly traits: () => Traits;
   /** The number of statements that had been sent when a check showed that the open transactions do not affect it. */
   agreedAt?: number;
@@ -57,7 +57,7 @@ export interface Call<Result> {
 export function callOf<Result>(
   borrower: Borrower,
   statement: Statement<Result>,
-  enclosing: ReadonlySet<Level>,
+  enclosing: Enclosing,
 ): Call<Result> {
   const { text, isOfOrm } = statement;
   let known: Traits | undefined;

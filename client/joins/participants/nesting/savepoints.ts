@@ -12,7 +12,7 @@ import { overlapAdvice, transactionFailed, type SavepointHost, type Statement } 
 import { isRowWrite, OvertakingWrites } from './overtaking-writes.ts';
 import { IndirectUse, shapeOf } from './indirect-use.ts';
 import type { OrmNested } from '../lender.ts';
-import { enclosingLevels, OrmNesting, runInLevel, type Level } from '../orms/nesting.ts';
+import { enclosingLevels, OrmNesting, runInLevel, type Enclosing, type Level } from '../orms/nesting.ts';
 import { SessionLocks } from './session-locks.ts';
 import { SpareReads, writesMax, type Sent } from './spare-reads.ts';
 import type { Guard } from '../sql-driver.ts';
@@ -190,7 +190,7 @@ export class Savepoints<Result> {
     return !isOfOrm && others.every((nested, i) => nested === this.#started[i]);
   }
 
-  #accessOfStart(borrower: Borrower, enclosing: ReadonlySet<Level>, traits: () => Traits): Access {
+  #accessOfStart(borrower: Borrower, enclosing: Enclosing, traits: () => Traits): Access {
     const ofPool = this.#accessOf(borrower, traits);
     const ofOrms = this.#orms.accessOf(enclosing);
     return ofOrms === 'free' || ofPool === 'conflicting' ? ofPool : ofOrms;

@@ -16,11 +16,18 @@ export interface LocalSettings {
   end(): Promise<void>;
 }
 
-export interface Level {
-  /** The transactions in which it began, of any connection. */
-  readonly ancestors: ReadonlySet<Level>;
-  readonly settings: LocalSettings | undefined;
+/** An async context outlives its transaction, so it holds only this mark and not the transaction's data. */
+interface Mark {
   isOpen: boolean;
+}
+
+export type Enclosing = ReadonlySet<Mark>;
+
+export interface Level {
+  readonly mark: Mark;
+  /** The transactions in which it began, of any connection. */
+  readonly ancestors: Enclosing;
+  readonly settings: LocalSettings | undefined;
   hasCallback: boolean;
   /** Another transaction has stopped waiting for it. */
   isOvertaken: boolean;
@@ -34,17 +41,17 @@ export interface Level {
   isDisturbed: boolean;
 }
 
-const none: ReadonlySet<Level> = new Set();
-const context = new AsyncLocalStorage<ReadonlySet<Level>>();
+const none: Enclosing = new Set();
+const context = new AsyncLocalStorage<Enclosing>();
 
 /** The transactions to which the calling code belongs. */
-export function enclosingLevels(parent?: Level): ReadonlySet<Level> {
+export function enclosingLevels(parent?: Level): Enclosing {
   const current = context.getStore() ?? none;
-  return parent === undefined ? current : new Set([...current, ...parent.ancestors, parent]);
+  return parent === undefined ? current : new Set([...current, ...parent.ancestors, parent.mark]);
 }
 
 export function runInLevel<T>(level: Level, work: () => T): T {
-  return context.run(new Set([...level.ancestors, level]), work);
+  return context.run(new Set([...level.ancestors, level.mark]), work);
 }
 
 /** The open transactions of one connection. */
@@ -61,40 +68,40 @@ export class OrmNesting {
   }
 
   /** Whether a transaction that starts inside `enclosing` must wait, and whether it may overtake the others if they stall. */
-  accessOf(enclosing: ReadonlySet<Level>): 'free' | 'overtaking' | 'conflicting' {
+  accessOf(enclosing: Enclosing): 'free' | 'overtaking' | 'conflicting' {
     const others = this.#othersOf(enclosing);
     if (others.some(({ settings }) => settings?.hasSettings === true)) return 'conflicting';
     return others.every(({ isOvertaken }) => isOvertaken) ? 'free' : 'overtaking';
   }
 
   /** Notes that a transaction starts inside `enclosing`. True if others are open. */
-  overtake(enclosing: ReadonlySet<Level>): boolean {
+  overtake(enclosing: Enclosing): boolean {
     const others = this.#othersOf(enclosing);
     for (const other of others) other.isOvertaken = other.isMixed = true;
     return others.length > 0;
   }
 
-  open(enclosing: ReadonlySet<Level>, settings: LocalSettings | undefined, isBesideOthers: boolean): Level {
+  open(enclosing: Enclosing, settings: LocalSettings | undefined, isBesideOthers: boolean): Level {
     const isOvertaking = this.overtake(enclosing) || isBesideOthers;
-    const state = { isOpen: true, hasCallback: true, isOvertaken: false, isMixed: false, isDisturbed: false };
+    const state = { hasCallback: true, isOvertaken: false, isMixed: false, isDisturbed: false };
     // Transactions that start each other would otherwise form an endless chain.
     const ancestors = new Set([...enclosing].filter(({ isOpen }) => isOpen));
-    const level = { ancestors, settings, isOvertaking, texts: new Set<string>(), ...state };
+    const level = { mark: { isOpen: true }, ancestors, settings, isOvertaking, texts: new Set<string>(), ...state };
     this.#open.push(level);
     return level;
   }
 
   close(level: Level): void {
-    level.isOpen = false;
+    level.mark.isOpen = false;
     const index = this.#open.indexOf(level);
     for (const later of this.#open.slice(index + 1)) later.isMixed ||= later.isOvertaking;
     this.#open.splice(index, 1);
   }
 
   /** Notes a statement that was sent inside `enclosing`. Returns whether a rollback there would undo the work of others. */
-  note(enclosing: ReadonlySet<Level>): boolean {
+  note(enclosing: Enclosing): boolean {
     for (const other of this.#othersOf(enclosing)) other.isMixed ||= other.isOvertaking;
-    return (this.#open.findLast((level) => enclosing.has(level)) ?? this.innermost)?.isMixed === true;
+    return (this.#open.findLast((level) => enclosing.has(level.mark)) ?? this.innermost)?.isMixed === true;
   }
 
   /**
@@ -102,19 +109,19 @@ export class OrmNesting {
    * that is not an ORM's.
    */
   async keepsOrder(
-    enclosing: ReadonlySet<Level>,
+    enclosing: Enclosing,
     text: string,
     isInOther: boolean,
     conflictsWith: (earlier: readonly string[]) => Promise<boolean>,
   ): Promise<boolean> {
-    const own = this.#open.filter((level) => enclosing.has(level));
+    const own = this.#open.filter((level) => enclosing.has(level.mark));
     for (const { texts } of own) texts.add(text);
     for (const other of own.length > 0 || isInOther ? this.#othersOf(enclosing) : [])
       if (other.isOvertaken || other.isOvertaking) other.isDisturbed ||= await conflictsWith([...other.texts]);
     return !own.some(({ isDisturbed }) => isDisturbed);
   }
 
-  #othersOf(enclosing: ReadonlySet<Level>): Level[] {
-    return this.#open.filter((level) => !enclosing.has(level));
+  #othersOf(enclosing: Enclosing): Level[] {
+    return this.#open.filter((level) => !enclosing.has(level.mark));
   }
 }
