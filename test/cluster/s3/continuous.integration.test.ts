@@ -169,7 +169,9 @@ it('the command encrypts, stores the last change at SIGTERM, hands over, and fol
   expect(await Promise.all([one.ended, other.ended])).toMatchObject([{ code: 0 }, { code: 0 }]);
   expect(other.stderr).not.toContain('gap');
   const files = fs.readdirSync(path.join(cluster.directory, 'series'), { recursive: true, withFileTypes: true });
-  const stored = files.filter((each) => each.isFile()).map((each) => fs.readFileSync(path.join(each.path, each.name)));
+  const stored = files
+    .filter((each) => each.isFile())
+    .map((each) => fs.readFileSync(path.join(each.parentPath, each.name)));
   expect(Buffer.concat(stored).includes(secret.subarray(2_000, 2_016))).toBe(false);
 
   expect(await dtp('rekey --path series', second, both).ended).toMatchObject({ code: 0 });
