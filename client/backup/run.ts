@@ -100,13 +100,13 @@ function backUpInSeries(outer: Job, { keep, keepForMs, fullEvery, format }: RunO
     const standing = await readStanding(cluster, job.target.folder());
     await checkOwner(cluster, standing);
     const options = { keep, keepForMs, fullEvery, format };
+    const run = await liveRun(job, cluster, standing);
+    // Retention is left to the stream's settings.
+    if (run !== undefined) return addToSeries(job, { fullEvery, format, run });
     if (standing.catalog.runs.length === 0) {
       await checkAfterOldStream(cluster, standing);
       return addToSeries(job, options);
     }
-    const run = await liveRun(job, cluster, standing);
-    // Retention is left to the stream's settings.
-    if (run !== undefined) return addToSeries(job, { fullEvery, format, run });
     return withLock(job, (held) => addToSeries(held, { ...options, isOwner: false }), { lock: 'stream' });
   });
 }
@@ -121,7 +121,9 @@ async function liveRun(
   cluster: RawCluster,
   { records: before, catalog }: Standing,
 ): Promise<string | undefined> {
-  const run = catalog.runs.at(-1);
+  // A bucket does not list a run that has lost its only file. A backup outside that run would hide its later changes.
+  const run = catalog.runs.at(-1) ?? before.facts.get(target.name)?.positions?.[0]?.run;
+  if (run === undefined) return undefined;
   const [name, facts] = [...before.facts].find(([, { positions }]) => positions?.[0]?.run === run) ?? [];
   for (const untilMs = target.nowMs + 3 * streamReportMs; name !== undefined; await target.sleep(pollMs)) {
     const records = await readRecords(cluster, before.line);

@@ -138,6 +138,17 @@ it.each(['000001.blocks', 'manifest.json'])('an extra backup removes nothing, an
   expect(await values()).toEqual([2, 3]);
 });
 
+it('a backup beside a run that has lost its only file does not hide the later changes', async () => {
+  const { world, store, owner, settle, values } = await production();
+  const { files } = store.disk;
+  const inRuns = (): string[] => [...files.keys()].filter((path) => /\/runs\/\d/.test(path));
+  for (const path of inRuns()) files.delete(path);
+  await settle(backUp(owner.job, { keep: 1 }));
+  await settle(owner.db.set('a', 2));
+  await world.runFor(2_000);
+  expect(await values()).toEqual([2]);
+});
+
 it('a longer interval makes fewer uploads, and a healthy stream does not hide another that is behind', async () => {
   const { world, store, owner, settle, isBehind } = await production({ intervalMs: 10_000 });
   void new Continuous(owner.jobOf('second', 'other/'), {
