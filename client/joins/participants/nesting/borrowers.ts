@@ -54,11 +54,7 @@ export interface Call<Result> {
   isOverdue?: boolean;
 }
 
-export function callOf<Result>(
-  borrower: Borrower,
-  statement: Statement<Result>,
-  enclosing: Enclosing,
-): Call<Result> {
+export function callOf<Result>(borrower: Borrower, statement: Statement<Result>, enclosing: Enclosing): Call<Result> {
   const { text, isOfOrm } = statement;
   let known: Traits | undefined;
   const traits = (): Traits => (known ??= isOfOrm && isSavepointCommand(text) ? harmless : traitsOf(text));
