@@ -122,7 +122,9 @@ async function liveRun(
   { records: before, catalog }: Standing,
 ): Promise<string | undefined> {
   // A bucket does not list a run that has lost its only file. A backup outside that run would hide its later changes.
-  const run = catalog.runs.at(-1) ?? before.facts.get(target.name)?.positions?.[0]?.run;
+  // On a disk, the record may be that of another machine with the same path.
+  const unlisted = target.remote === null ? undefined : before.facts.get(target.name)?.positions?.[0]?.run;
+  const run = catalog.runs.at(-1) ?? unlisted;
   if (run === undefined) return undefined;
   const [name, facts] = [...before.facts].find(([, { positions }]) => positions?.[0]?.run === run) ?? [];
   for (const untilMs = target.nowMs + 3 * streamReportMs; name !== undefined; await target.sleep(pollMs)) {
