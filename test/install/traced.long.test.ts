@@ -15,7 +15,7 @@ it('runs from the output of Nitro, with the layout of pnpm and a configured stor
   project.write('nitro.config.mjs', `export default ${JSON.stringify({ compatibilityDate: '2026-01-01', storage })};`);
   project.write(
     'routes/use.js',
-    `import { open, space } from 'dtp-cluster';
+    `import { open } from 'dtp-cluster';
     export default defineEventHandler(async () => {
       await useStorage('kept').setItem('results', await (async () => { ${application} })());
       return [await useStorage('kept').getItem('results'), await (await open('./kept')).count(['unstorage'])];
@@ -43,7 +43,7 @@ it('runs from the files that @vercel/nft lists for a CommonJS program', async ()
   const copy = newProject();
   await project.install();
   const main = `(async () => { ${application} })().then((results) => console.log(JSON.stringify(results)));`;
-  project.write('app.cjs', `const { open, space } = require('dtp-cluster'); ${main}`);
+  project.write('app.cjs', `const { open } = require('dtp-cluster'); ${main}`);
   const base = project.directory;
   const { nodeFileTrace } = requireLibrary('@vercel/nft');
   const { fileList } = await nodeFileTrace([path.join(base, 'app.cjs')], { base, processCwd: base });

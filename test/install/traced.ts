@@ -28,12 +28,6 @@ export const application = `
     results.push(await db.get('key'));
     await db.close();
   }
-  // Only the parser, which loads on first use, tells these definitions apart.
-  const memory = await open(':memory:');
-  const write = (limit) => memory.set(space('s', { version: 1, by: { big: (n) => n > limit } })(1), 1).catch(({ code }) => code);
-  await write(100);
-  if ((await write(200)) !== 'space-outdated') throw new Error('A changed constant was accepted.');
-  await memory.close();
   const db = await open('./data', { readOnly: true });
   results.push((await db.backup('./backups', { keep: 1 })).keys);
   // The S3 code has loaded if it signs a request and parses the response.

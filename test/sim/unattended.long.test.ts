@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { journalSegmentBytes, runUnattended } from './unattended.ts';
 
-// A small buffer keeps its whole pool block alive. The heap limit assumes Node 20's block size; Node 26 has 64 KiB.
+// A small buffer keeps its whole pool block alive. The heap limit assumes blocks of 8 KiB, and the default is 64 KiB.
 Buffer.poolSize = 8_192;
 
 it('200 failures and returns lose no write, fail hardly a call, and leave nothing behind', async () => {
