@@ -18,7 +18,7 @@ describe.each(['turbopack', 'webpack'])('%s', { timeout: 400_000 }, (bundler) =>
     await project.run('-e', "require('dtp-cluster').open('./data').then((db) => db.close())");
     project.write(
       'app/use/route.js',
-      `import { connect, open, space } from 'dtp-cluster';
+      `import { connect, open } from 'dtp-cluster';
       export const GET = async () => Response.json(await (async () => { ${body} })());`,
     );
     const printed = await runIn(project, 'node_modules/next/dist/bin/next', 'build', `--${bundler}`);
