@@ -32,14 +32,18 @@ const firstRuns = 1_000;
 /** A prime, so that a periodic workload does not hide a function. */
 const sampleEvery = 251;
 
+/** A context outlives its transaction, which refers to its caller's context. `unwatch` cuts that chain here. */
+interface Watch {
+  target: Watched | undefined;
+}
+
 interface Tracked {
   readonly pools: PoolUse | undefined;
-  /** A context outlives its transaction, which refers to its caller's context. A strong reference would form a chain. */
-  readonly watched: WeakRef<Watched> | undefined;
+  readonly watched: Watch | undefined;
 }
 
 const tracked = new AsyncLocalStorage<Tracked>();
-const allWatched = new Set<Watched>();
+const allWatched = new Map<Watched, Watch>();
 /** Since the last pool became known. Null until the first. */
 let runs: number | null = null;
 let tracksAll = false;
@@ -69,8 +73,7 @@ export class FunctionContext extends AsyncResource {
     if (!isSampled && watched === undefined) return this.runInAsyncScope(fn);
     return this.runInAsyncScope(() => {
       const outer = tracked.getStore();
-      const store = { pools: outer?.pools, watched: watched === undefined ? outer?.watched : new WeakRef(watched) };
-      if (watched !== undefined) allWatched.add(watched);
+      const store = { pools: outer?.pools, watched: watched === undefined ? outer?.watched : watchOf(watched) };
       if (!isSampled) return tracked.run(store, fn);
       const pools: PoolUse = {
         environment,
@@ -98,7 +101,15 @@ export class FunctionContext extends AsyncResource {
   }
 }
 
+function watchOf(target: Watched): Watch {
+  const watch = allWatched.get(target) ?? { target };
+  allWatched.set(target, watch);
+  return watch;
+}
+
 export function unwatch(transaction: Watched): void {
+  const watch = allWatched.get(transaction);
+  if (watch !== undefined) watch.target = undefined;
   allWatched.delete(transaction);
 }
 
@@ -114,5 +125,5 @@ export const isAnyWatched = (): boolean => allWatched.size > 0;
 
 /** Must be called when a write starts, in its caller's async context. */
 export function reportWrite(key: EncodedKey): void {
-  tracked.getStore()?.watched?.deref()?.wroteOutside(key);
+  tracked.getStore()?.watched?.target?.wroteOutside(key);
 }
