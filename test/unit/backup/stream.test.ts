@@ -3,6 +3,7 @@ import { RawCluster } from '../../../client/backup/cluster.ts';
 import type { Folder } from '../../../client/backup/folder.ts';
 import { bulkLoad } from '../../../client/backup/load/bulk-load.ts';
 import { restoreCluster } from '../../../client/backup/restore/cluster.ts';
+import { backUp } from '../../../client/backup/run.ts';
 import { isTransient } from '../../../client/backup/schedule.ts';
 import { extendSeries, namesInSeries } from '../../../client/backup/series.ts';
 import { Catalog } from '../../../client/backup/stream/catalog.ts';
@@ -354,4 +355,17 @@ it('two writers begin no further runs while the database is empty, and store its
     await db.flushBackup();
     await Promise.all([first.stop(), second.stop()]);
     expect(await valuesAt()).toEqual([1]);
+  }));
+
+it('a stream to the same path on another machine does not stop the retention of single backups', () =>
+  inCluster(async ({ db, raw }) => {
+    const [here, there] = [store().series, store().series];
+    await db.set('a', 1);
+    const { stop } = await startStream(raw, there);
+    for (const value of [2, 3]) {
+      await db.set('a', value);
+      await backUp(jobFor(raw, here), { keep: 1, fullEvery: 1 });
+    }
+    expect(await namesInSeries(here)).toHaveLength(1);
+    await stop();
   }));
