@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { journalSegmentBytes, runUnattended } from './unattended.ts';
 
-// A small buffer keeps its whole pool block alive. The heap limit assumes blocks of 8 KiB, and the default is 64 KiB.
+// Each row of a simulated disk keeps a block of the buffer pool alive. With the default of 64 KiB, that would look like a leak.
 Buffer.poolSize = 8_192;
 
 it('200 failures and returns lose no write, fail hardly a call, and leave nothing behind', async () => {
