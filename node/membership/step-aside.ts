@@ -153,7 +153,8 @@ export class StepAside {
     const [one, other] = this.#others
       .filter(({ session, usualRoundTripMs }) => {
         const queueMs = session!.lastRoundTripMs - usualRoundTripMs - 2 * (pauseMs + session!.meanLag.peerMs);
-        return queueMs > testMs / ratio && isMuchSlower(session!.roundTripMs, usualRoundTripMs);
+        // An uneven link delays some heartbeats, and so their mean. A queue delays even the quickest recent one.
+        return queueMs > testMs / ratio && isMuchSlower(session!.distance[1], usualRoundTripMs);
       })
       .sort((a, b) => a.usualRoundTripMs - b.usualRoundTripMs)
       .map(({ session }) => session!);
