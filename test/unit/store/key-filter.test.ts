@@ -127,6 +127,11 @@ describe.each([
   });
 });
 
+it('the new keys of the largest transaction need few reads even without a head cache', () => {
+  const opened = open(undefined, { headCacheEntries: 0 });
+  expect(readsOf(opened, () => install(opened, upTo(1_000).map(plain)))).toBeLessThan(32);
+});
+
 it('a row that damage hid from the load is found when it reappears', () => {
   const keys = upTo(5).map(member);
   const disk = diskWith(keys);
