@@ -116,12 +116,12 @@ export class Absences {
   /** Call several times a second. */
   look(): void {
     const { topology, peers, health } = this.#options;
-    let reached = 0;
-    for (const id of topology.serving) if (peers.isUp(id)) reached++;
+    // A member that is out may have to return before others can be evacuated, so it counts while it is reachable.
+    const members = [...topology.serving, ...topology.out.filter((id) => peers.isUp(id))];
+    let reached = members.filter((id) => peers.isUp(id)).length;
     // One broken link to a member that the others reach is no outage of the network.
-    if (reached < topology.serving.length && topology.serving.some((id) => !peers.isUp(id) && health.isHealthy(id)))
-      reached++;
-    this.#isCutOff = 2 * reached <= topology.serving.length;
+    if (members.some((id) => !peers.isUp(id) && health.isHealthy(id))) reached++;
+    this.#isCutOff = 2 * reached <= members.length;
     this.#symptoms.keepOnly(topology.serving);
     for (const member of topology.full?.members ?? [])
       if (member.out !== undefined && this.backInMs(member) === 0)

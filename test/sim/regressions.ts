@@ -37,4 +37,6 @@ export const regressions: readonly Regression[] = [
   { seed: 991889017, story: 'An evacuation waited for a joining node that was lost before its first report.' },
   { seed: 192779713, heals: true, story: 'The simulation stopped the nodes during a ballot for the next view, and compared their disks.' },
   { seed: 963368194, story: 'The simulation allowed two minutes for stand-ins that return in three slow rounds.' },
+  { seed: 750349795, story: 'Two of five members were down and one was out, so the nodes took themselves for cut off and healed nothing.' },
+  { seed: 262376394, story: 'A batch filled the key filter of a node without a head cache, and then read its cold rows in one turn.' },
 ];

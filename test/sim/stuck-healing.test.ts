@@ -77,6 +77,20 @@ it('an evacuation that runs out of room takes back a member with a broken link, 
   expect(await failuresOf(run, { nodes: 6 })).toEqual([]);
 });
 
+it('a member that is out counts towards the majority that evacuates two of five', async () => {
+  const run = async ({ cluster, view, inPhase, replicated }: Stage) => {
+    const [home] = groupsIn(view());
+    cluster.switchOff(home[0]);
+    await inPhase(home[0], 'released');
+    for (const id of cluster.ids) if (!home.includes(id)) cluster.switchOff(id);
+    cluster.switchOn(home[0]);
+    await inPhase(home[0], undefined);
+    await replicated();
+    assert.deepEqual(groupsIn(view())[0].toSorted(), home.toSorted());
+  };
+  expect(await failuresOf(run, { partitions: 1 })).toEqual([]);
+});
+
 it('an evacuation that needs a hung disk names it', async () => {
   const run = async ({ cluster, view, blocked }: Stage) => {
     const [dead, hung, healthy] = groupsIn(view())[partitionOf(viewKey, view().partitions)];
