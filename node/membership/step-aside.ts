@@ -153,8 +153,9 @@ export class StepAside {
     const [one, other] = this.#others
       .filter(({ session, usualRoundTripMs }) => {
         const queueMs = session!.lastRoundTripMs - usualRoundTripMs - 2 * (pauseMs + session!.meanLag.peerMs);
-        // An uneven link delays some heartbeats, and so their mean. A queue delays even the quickest recent one.
-        return queueMs > testMs / ratio && isMuchSlower(session!.distance[1], usualRoundTripMs);
+        // An uneven link delays some heartbeats, and so their mean. A queue delays several in a row.
+        const lastingMs = Math.min(session!.roundTripMs, session!.previousRoundTripMs);
+        return queueMs > testMs / ratio && isMuchSlower(lastingMs, usualRoundTripMs);
       })
       .sort((a, b) => a.usualRoundTripMs - b.usualRoundTripMs)
       .map(({ session }) => session!);

@@ -264,6 +264,18 @@ it('calls leave a node whose links are too narrow for them', () =>
     expect(coordinatorOf(simulation)).toBe('n2');
   }));
 
+it('calls leave a node whose narrow links empty between bursts', () =>
+  simulate({ seed: 7 }, async (simulation) => {
+    const { db, cluster, sleep } = simulation;
+    await sleep(1_000);
+    cluster.limit(['n1'], { linkBytesPerSecond: 200_000 });
+    const calls = [];
+    for (let second = 0; second < 12; second++, await sleep(1_000))
+      for (let i = 0; i < 50; i++) calls.push(db.set(['k', calls.length], value));
+    await Promise.all(calls);
+    expect(coordinatorOf(simulation)).toBe('n2');
+  }));
+
 it('no node steps aside if all links are too narrow', () =>
   inSimulation({ nodes: 3, clients: 1, timeoutMs: 3_000, resource: 'link', workload: 'large-put' }, async (subject) => {
     const events = new Set<string>();

@@ -37,6 +37,7 @@ export class Heartbeat {
   /** How late the timers on each side have been. It is smoothed like `roundTripMs`, of which it explains a part. */
   readonly meanLag = { ownMs: 0, peerMs: 0 };
   lastRoundTripMs = 0;
+  previousRoundTripMs = 0;
   /** When each unanswered heartbeat was sent, oldest first. */
   readonly #unanswered: number[] = [];
   /** The total time by which this process was late for its heartbeats. */
@@ -127,6 +128,7 @@ export class Heartbeat {
   /** The answer to the heartbeat that was sent at that instant. */
   measure(sentAtMs: number, nowMs: number, peerLagMs = 0): void {
     this.#answered++;
+    this.previousRoundTripMs = this.lastRoundTripMs;
     this.lastRoundTripMs = nowMs - (this.#unanswered.shift() ?? nowMs);
     const sampleMs = nowMs - sentAtMs;
     // A peer that makes up the instants it echoes must not upset the average.

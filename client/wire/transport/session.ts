@@ -241,6 +241,10 @@ export class Session {
     return this.#heartbeat?.lastRoundTripMs ?? 0;
   }
 
+  get previousRoundTripMs(): number {
+    return this.#heartbeat?.previousRoundTripMs ?? 0;
+  }
+
   get queueMs(): number {
     return this.#heartbeat?.queueMs ?? 0;
   }

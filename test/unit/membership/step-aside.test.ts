@@ -10,11 +10,13 @@ const calm = {
   isOverloadedElsewhere: false,
   busyPercent: 0,
   uselessPercent: 0,
-  distance: [0, 1],
+  roundTripMs: 1,
   lastRoundTripMs: 1,
+  previousRoundTripMs: 1,
   meanLag: { peerMs: 0 },
 };
-const queueing = { isOverloaded: true, busy: 0.3, busyPercent: 20, distance: [0, 50], lastRoundTripMs: 50 };
+const late = { roundTripMs: 50, lastRoundTripMs: 50, previousRoundTripMs: 50 };
+const queueing = { isOverloaded: true, busy: 0.3, busyPercent: 20, ...late };
 const weak = { busy: 1, isOverloaded: true, busyPercent: 5 };
 
 /** Whether the node is aside after each phase of 15 seconds. The percentages are those of the other nodes. */
@@ -54,8 +56,9 @@ it.each([
   ['is overloaded beside busy replicas', [{ ...weak, busyPercent: 50 }], [false]],
   ['has queues on its links', [queueing], [true]],
   ['has just emptied its queues', [{ ...queueing, lastRoundTripMs: 1 }], [false]],
-  ['has uneven links', [{ ...queueing, roundTripMs: 50, distance: [0, 1] }], [false]],
-  ['has short queues', [{ ...queueing, distance: [0, 20], lastRoundTripMs: 20 }], [false]],
+  ['has one late heartbeat', [{ ...queueing, roundTripMs: 7 }], [false]],
+  ['has uneven links', [{ ...queueing, previousRoundTripMs: 1 }], [false]],
+  ['has short queues', [{ ...queueing, roundTripMs: 20, lastRoundTripMs: 20 }], [false]],
   ['reads its links late on a shared processor', [{ ...queueing, lateMs: 20 }], [false]],
   ['has peers that answer late', [{ ...queueing, meanLag: { peerMs: 20 } }], [false]],
   ['is weak for a while', [weak, {}, {}, {}, {}], [true, true, true, true, false]],
