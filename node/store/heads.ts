@@ -16,7 +16,7 @@ export function isTombstone({ version, tombstone }: Head): boolean {
   return tombstone && version > 0;
 }
 
-/** The key filter may grow to so many bytes for each of `headCacheEntries`. */
+/** The key filter may grow to so many bytes for each of `headCacheEntries`, or for each key of the largest transaction. */
 export const filterBytesPerHead = 128;
 /** What an entry takes, about, with its share of the filter. */
 export const headBytes = 200 + filterBytesPerHead;
