@@ -115,13 +115,17 @@ export class Absences {
 
   /** Call several times a second. */
   look(): void {
-    const { topology, peers, health } = this.#options;
-    // A member that is out may have to return before others can be evacuated, so it counts while it is reachable.
-    const members = [...topology.serving, ...topology.out.filter((id) => peers.isUp(id))];
-    let reached = members.filter((id) => peers.isUp(id)).length;
+    const { topology, peers, health, maintenance } = this.#options;
+    let reached = 0;
+    for (const id of topology.serving) if (peers.isUp(id)) reached++;
     // One broken link to a member that the others reach is no outage of the network.
-    if (members.some((id) => !peers.isUp(id) && health.isHealthy(id))) reached++;
-    this.#isCutOff = 2 * reached <= members.length;
+    if (reached < topology.serving.length && topology.serving.some((id) => !peers.isUp(id) && health.isHealthy(id)))
+      reached++;
+    // With half of the serving members down, healing would never start. So a member that could return breaks the tie.
+    const couldReturn = (id: string): boolean =>
+      peers.isUp(id) && health.isHealthy(id) && maintenance.remainingMs(id) === 0;
+    if (2 * reached === topology.serving.length && topology.out.some(couldReturn)) reached++;
+    this.#isCutOff = 2 * reached <= topology.serving.length;
     this.#symptoms.keepOnly(topology.serving);
     for (const member of topology.full?.members ?? [])
       if (member.out !== undefined && this.backInMs(member) === 0)

@@ -77,7 +77,7 @@ it('an evacuation that runs out of room takes back a member with a broken link, 
   expect(await failuresOf(run, { nodes: 6 })).toEqual([]);
 });
 
-it('a member that is out counts towards the majority that evacuates two of five', async () => {
+it('a healthy member that is out breaks the tie when half of the others are down', async () => {
   const run = async ({ cluster, view, inPhase, replicated }: Stage) => {
     const [home] = groupsIn(view());
     cluster.switchOff(home[0]);
@@ -89,6 +89,22 @@ it('a member that is out counts towards the majority that evacuates two of five'
     assert.deepEqual(groupsIn(view())[0].toSorted(), home.toSorted());
   };
   expect(await failuresOf(run, { partitions: 1 })).toEqual([]);
+});
+
+it('a member in maintenance does not break the tie between two halves of a split network', async () => {
+  const run = async ({ cluster, sleep, inPhase, maintain, actionFor }: Stage) => {
+    cluster.switchOff('n5');
+    await inPhase('n5', 'released');
+    await maintain('n5', 600_000);
+    cluster.switchOn('n5');
+    await sleep(2_000);
+    const cut = cluster.world.network.partition(['n1', 'n2'], ['n3', 'n4']);
+    await sleep(8_000);
+    assert.equal(actionFor('n4')?.obstacle, 'the members that are up are no majority');
+    cut.heal();
+    await maintain('n5', 0);
+  };
+  expect(await failuresOf(run)).toEqual([]);
 });
 
 it('an evacuation that needs a hung disk names it', async () => {

@@ -21,7 +21,7 @@ it.each([
     };
     let nowMs = 0;
     const options = { replaceAfterMs: 1_000, nowMs: () => nowMs, wallMs: () => nowMs };
-    const absences = new Absences({ ...options, health, topology: { serving, out: [] }, peers: { isUp: () => true } });
+    const absences = new Absences({ ...options, health, topology: { serving }, peers: { isUp: () => true } });
     absences.look();
     for (const id of serving) health.onJudged(id, each.othersLateMs, 'late');
 

@@ -11,7 +11,7 @@ function secondsUntilLost(fault, { isRequested, lateSeconds = 0 }) {
     flushMsOf: () => 0,
   };
   const absences = new Absences({
-    topology: { self: 'n1', serving: ['n1', 'n2', 'n3', 'n4'], out: [] },
+    topology: { self: 'n1', serving: ['n1', 'n2', 'n3', 'n4'] },
     peers: { isUp: () => true },
     health,
     maintenance: { remainingMs: () => 0 },

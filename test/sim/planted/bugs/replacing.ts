@@ -58,7 +58,7 @@ export const replacingBugs: readonly PlantedBug[] = [
   ),
   bug('isolation-counts-as-absence', 'restarts', 'A node counts the absence of others while it is cut off itself.', {
     module: absences,
-    find: '2 * $reached <= $members.length',
+    find: '2 * $reached <= $topology.serving.length',
     replace: 'false',
   }),
   bug('maintenance-by-wall-clock', 'maintenance', 'Maintenance lasts longer when the clocks go back.', {
