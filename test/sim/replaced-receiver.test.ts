@@ -1,0 +1,55 @@
+/** A new replica is replaced before it is in sync, and a replica that stays loses its disk before the move settles. */
+import assert from 'node:assert/strict';
+import { expect, it } from 'vitest';
+import { groupsIn, type Move } from '../../client/wire/placement/full-view.ts';
+import { tryScripts } from './planted/blocks/scripted.ts';
+import { script, type Stage } from './planted/self-healing.ts';
+
+const keys = Array.from({ length: 24 }, (_, i) => `kept ${i}`);
+
+async function unsettledMove({ view, sleep }: Stage, isWanted: (move: Move) => boolean): Promise<Move> {
+  for (let waitedMs = 0; waitedMs < 20_000; waitedMs += 0.5) {
+    const move = view().moves.find((each) => !each.isSettled && isWanted(each));
+    if (move !== undefined) return move;
+    await sleep(0.5);
+  }
+  assert.fail('no such move begins');
+}
+
+/** Returns the two moves, once the cluster has healed with all its data. */
+async function loseDiskAfterReplacement(stage: Stage, change: () => Promise<unknown>): Promise<[Move, Move]> {
+  const { db, cluster, view, healed } = stage;
+  await db.transaction((tx) => keys.forEach((key) => tx.set(key, 'kept')));
+  await change();
+  const first = await unsettledMove(stage, () => true);
+  const { partition, added: replaced } = first;
+  assert(replaced !== null);
+  cluster.switchOff(replaced);
+  const second = await unsettledMove(stage, (move) => move.partition === partition && move.removed === replaced);
+  const lost = groupsIn(view())[partition]?.find((id) => id !== second.added);
+  assert(lost !== undefined);
+  cluster.crash(lost, 100);
+  cluster.wipe(lost);
+  cluster.switchOn(replaced);
+  await healed();
+  assert.deepEqual(new Set(await db.getMany(keys)), new Set(['kept']));
+  return [first, second];
+}
+
+it('a lost disk is refilled after a new replica was replaced by another', async () => {
+  const run = async (stage: Stage): Promise<void> => {
+    const [first, second] = await loseDiskAfterReplacement(stage, () => stage.db.changeMembers({ drain: ['n5'] }));
+    assert.notEqual(second.added, first.removed);
+  };
+  expect(await tryScripts(1, [script(run)])).toEqual([]);
+});
+
+it('a lost disk is refilled after a new replica was replaced by the one that had left', async () => {
+  const run = async (stage: Stage): Promise<void> => {
+    const join = [{ id: 'n4', url: 'ws://n4:7100' }];
+    const [first, second] = await loseDiskAfterReplacement(stage, () => stage.db.changeMembers({ join }));
+    assert.equal(second.added, first.removed);
+  };
+  const shape = { nodes: 3, changes: { spares: 1, operators: 0, replicasMin: 3 } };
+  expect(await tryScripts(1, [script(run, shape)])).toEqual([]);
+});
