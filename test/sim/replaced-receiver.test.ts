@@ -17,11 +17,15 @@ async function unsettledMove({ view, sleep }: Stage, isWanted: (move: Move) => b
 }
 
 /** Returns the two moves, once the cluster has healed with all its data. */
-async function loseDiskAfterReplacement(stage: Stage, change: () => Promise<unknown>): Promise<[Move, Move]> {
+async function loseDiskAfterReplacement(
+  stage: Stage,
+  change: () => Promise<unknown>,
+  receiver?: string,
+): Promise<[Move, Move]> {
   const { db, cluster, view, healed } = stage;
   await db.transaction((tx) => keys.forEach((key) => tx.set(key, 'kept')));
   await change();
-  const first = await unsettledMove(stage, () => true);
+  const first = await unsettledMove(stage, ({ added }) => added === (receiver ?? added));
   const { partition, added: replaced } = first;
   assert(replaced !== null);
   cluster.switchOff(replaced);
@@ -40,6 +44,18 @@ it('a lost disk is refilled after a new replica was replaced by another', async 
   const run = async (stage: Stage): Promise<void> => {
     const [first, second] = await loseDiskAfterReplacement(stage, () => stage.db.changeMembers({ drain: ['n5'] }));
     assert.notEqual(second.added, first.removed);
+  };
+  expect(await tryScripts(1, [script(run)])).toEqual([]);
+});
+
+it('a replaced new replica is a sync source although it lost a disk before the move', async () => {
+  const run = async (stage: Stage): Promise<void> => {
+    const { db, cluster, sleep, healed } = stage;
+    cluster.crash('n2', 100);
+    cluster.wipe('n2');
+    await sleep(15_000);
+    await healed();
+    await loseDiskAfterReplacement(stage, () => db.changeMembers({ drain: ['n5'] }), 'n2');
   };
   expect(await tryScripts(1, [script(run)])).toEqual([]);
 });
