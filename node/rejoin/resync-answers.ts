@@ -17,7 +17,7 @@ interface Undecided {
 export interface ResyncAnswersOptions {
   readonly topology: Topology;
   readonly store: {
-    readonly syncState: Pick<SyncState, 'isInSync' | 'isIntact' | 'count'>;
+    readonly syncState: Pick<SyncState, 'isInSync' | 'count'>;
     readonly ownIdentity: { readonly isBootstrapping: boolean; readonly current: { readonly rebornAt: number } };
     whenDurable(action: () => void): void;
   };
@@ -44,7 +44,7 @@ interface IncomingRequest {
   hasHorizon: boolean;
   /**
    * For each partition that is not drained yet the transactions that are waited for: those that were undecided there. Null while this
-   * node's own copy is no source, for then it can't say which these are.
+   * node's own copy is out of sync, for then it can't say which these are.
    */
   readonly waiting: Map<number, Set<Undecided> | null>;
   readonly drained: Set<number>;
@@ -105,12 +105,12 @@ export class ResyncAnswers {
 
   tick(): void {
     if (this.#incoming.size === 0) return;
-    const { outbox, clock } = this.#options;
+    const { store: { syncState }, outbox, clock } = this.#options;
     const mayTellHorizon = this.#isNewestIncarnation;
     for (const [peer, incoming] of this.#incoming) {
       const { request, waiting, drained } = incoming;
       if (mayTellHorizon && !incoming.hasHorizon) incoming.hasHorizon = this.#tellHorizon(peer, request);
-      const due = [...waiting].filter(([partition, awaited]) => awaited === null && this.#isSource(partition));
+      const due = [...waiting].filter(([partition, awaited]) => awaited === null && syncState.isInSync(partition));
       if (due.length > 0) this.#takeStock(due.map(([partition]) => partition), waiting);
       const now: number[] = [];
       for (const [partition, awaited] of waiting) {
@@ -121,12 +121,6 @@ export class ResyncAnswers {
       }
       if (now.length > 0) outbox.send(peer, [Tag.drained, request, now, clock.last]);
     }
-  }
-
-  /** A replica that has left does not resync, so it would never answer if it had to be in sync (sync-sources.ts). */
-  #isSource(partition: number): boolean {
-    const { topology, store: { syncState } } = this.#options;
-    return topology.isMine(partition) ? syncState.isInSync(partition) : syncState.isIntact(partition);
   }
 
   /**

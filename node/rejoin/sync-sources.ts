@@ -1,9 +1,5 @@
 /**
  * The sync sources that a replica needs in order to have every commit of a partition (resync.ts explains the number).
- *
- * A new replica that is replaced before its resync ends never gets in sync, yet its group supplies sources until the
- * partition settles. So a source for an earlier group need only be intact: it has all that it voted for. The older
- * commits come from the group before the first unsettled move, whose intact members were in sync there.
  */
 import type { Group, Topology } from '../membership/topology.ts';
 import type { SyncState } from '../store/sync-state.ts';
@@ -32,14 +28,9 @@ export function meetsEveryMajority({ members, majority }: Group, sources: readon
 /**
  * During a membership change, a node that lost its disk has lost its view too. In a group of even size the sync sources
  * are only half of it, and may all be equally outdated. So a majority must have answered, in sync or not: each of them
- * then has the requester's view, or has sent it a newer one. An intact requester has kept its view, and counts too.
+ * then has the requester's view, or has sent it a newer one.
  */
-export function knowsView(
-  { members, majority }: Group,
-  answered: ReadonlySet<string>,
-  self: string,
-  isIntact: boolean,
-): boolean {
-  const able = members.filter((member) => isIntact || member !== self);
-  return able.filter((member) => member === self || answered.has(member)).length >= Math.min(majority, able.length);
+export function knowsView({ members, majority }: Group, answered: ReadonlySet<string>, self: string): boolean {
+  const others = members.filter((member) => member !== self);
+  return others.filter((member) => answered.has(member)).length >= Math.min(majority, others.length);
 }
