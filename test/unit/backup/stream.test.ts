@@ -359,7 +359,8 @@ it('two writers begin no further runs while the database is empty, and store its
 
 it('a stream to the same path on another machine does not stop the retention of single backups', () =>
   inCluster(async ({ db, raw }) => {
-    const [here, there] = [store().series, store().series];
+    const here = store().series;
+    const there = store().series;
     await db.set('a', 1);
     const { stop } = await startStream(raw, there);
     for (const value of [2, 3]) {
