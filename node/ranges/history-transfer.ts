@@ -16,6 +16,7 @@ import { bytesOf } from '../anti-entropy/healing-traffic.ts';
 import type { Pacer } from '../anti-entropy/pacer.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
+import { originalGroup } from '../rejoin/sync-sources.ts';
 import { workPerSkippedRow, type RecentRows } from '../store/blocks/recent-rows.ts';
 import { isBehind } from '../store/hash.ts';
 import type { Suspect } from '../store/segments/segment-tally.ts';
@@ -98,7 +99,7 @@ export class HistoryTransfer {
       source.current.filter((job) => job.isWanted()).map(({ partition, floor }) => [partition, floor]),
     );
     this.#options.pacer.spent(bytesOf(rows));
-    this.#options.pacer.work(() => this.#keep(rows, floors));
+    this.#options.pacer.work(() => this.#keep(peer, rows, floors));
     source.keys = source.keys.slice(2 * done);
     if (rows.length > 0 && rows.at(-3) === source.keys[0]) source.keys[1] = rows.at(-2) as Version;
     if (floors.size === 0) source.keys = [];
@@ -204,7 +205,7 @@ export class HistoryTransfer {
     }
   }
 
-  #keep(rows: Rows, floors: ReadonlyMap<number, Version>): void {
+  #keep(peer: string, rows: Rows, floors: ReadonlyMap<number, Version>): void {
     const { topology, store } = this.#options;
     let key = '';
     let partition = 0;
@@ -214,6 +215,9 @@ export class HistoryTransfer {
       if (named !== key) [key, partition, until] = [named, topology.partitionOf(named), 0];
       const floor = floors.get(partition);
       if (floor === undefined) continue;
+      // A new replica may have copied a row and missed its deletion. It has voted only above the collection mark.
+      const isCollected = version <= store.versions.absentAt(partition);
+      if (isCollected && !originalGroup(topology, partition).members.includes(peer)) continue;
       until ||= store.head(key)?.version ?? 0;
       if (version < until) store.past.history.note({ key, partition, version, until, value: value || null });
       if (version > floor) store.past.history.note({ key, partition, version, until: 0, value });
@@ -281,6 +285,7 @@ export class HistoryTransfer {
       topology,
       store: {
         versions,
+        syncState,
         past: { history },
       },
     } = this.#options;
@@ -289,8 +294,9 @@ export class HistoryTransfer {
     if (below <= floor) return;
     const head = versions.entryFound(partition, key, undefined);
     if (head !== undefined) yield* history.entriesBetween(key, floor, below, head);
-    // The requester may have an older value whose deletion has left no other trace.
-    const absent = { version: versions.absentAt(partition), value: null };
+    // The requester may have an older value whose deletion has left no other trace. A source that is not in sync
+    // may have the collection mark without the history, so it cannot tell a deletion from a gap.
+    const absent = { version: syncState.isInSync(partition) ? versions.absentAt(partition) : 0, value: null };
     const first = (head && history.entryAt(key, floor, head)) ?? absent;
     if (first.version > 0) yield first;
   }

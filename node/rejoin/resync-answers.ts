@@ -8,6 +8,7 @@ import { Tag, type Attest, type Vouch } from '../../client/wire/messages/message
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { SyncState } from '../store/sync-state.ts';
+import { meetsEveryMajority, originalGroup } from './sync-sources.ts';
 
 /** A transaction that this node voted for and does not know the outcome of. */
 interface Undecided {
@@ -17,7 +18,7 @@ interface Undecided {
 export interface ResyncAnswersOptions {
   readonly topology: Topology;
   readonly store: {
-    readonly syncState: Pick<SyncState, 'isInSync' | 'count'>;
+    readonly syncState: Pick<SyncState, 'isInSync' | 'isIntact' | 'count'>;
     readonly ownIdentity: { readonly isBootstrapping: boolean; readonly current: { readonly rebornAt: number } };
     whenDurable(action: () => void): void;
   };
@@ -44,7 +45,7 @@ interface IncomingRequest {
   hasHorizon: boolean;
   /**
    * For each partition that is not drained yet the transactions that are waited for: those that were undecided there. Null while this
-   * node's own copy is out of sync, for then it can't say which these are.
+   * node's own copy is no source, for then it can't say which these are.
    */
   readonly waiting: Map<number, Set<Undecided> | null>;
   readonly drained: Set<number>;
@@ -105,12 +106,12 @@ export class ResyncAnswers {
 
   tick(): void {
     if (this.#incoming.size === 0) return;
-    const { store: { syncState }, outbox, clock } = this.#options;
+    const { outbox, clock } = this.#options;
     const mayTellHorizon = this.#isNewestIncarnation;
     for (const [peer, incoming] of this.#incoming) {
       const { request, waiting, drained } = incoming;
       if (mayTellHorizon && !incoming.hasHorizon) incoming.hasHorizon = this.#tellHorizon(peer, request);
-      const due = [...waiting].filter(([partition, awaited]) => awaited === null && syncState.isInSync(partition));
+      const due = [...waiting].filter(([partition, awaited]) => awaited === null && this.#isSource(partition));
       if (due.length > 0) this.#takeStock(due.map(([partition]) => partition), waiting);
       const now: number[] = [];
       for (const [partition, awaited] of waiting) {
@@ -121,6 +122,17 @@ export class ResyncAnswers {
       }
       if (now.length > 0) outbox.send(peer, [Tag.drained, request, now, clock.last]);
     }
+  }
+
+  /**
+   * A replica that has left does not resync, so it would never answer if it had to be in sync (sync-sources.ts). But only a source that
+   * is in sync passes on the collection mark, so one that is not must not suffice for the original group.
+   */
+  #isSource(partition: number): boolean {
+    const { topology, store: { syncState } } = this.#options;
+    if (syncState.isInSync(partition)) return true;
+    if (topology.isMine(partition) || !syncState.isIntact(partition)) return false;
+    return !meetsEveryMajority(originalGroup(topology, partition), [topology.self]);
   }
 
   /**

@@ -3,13 +3,13 @@
  *
  * What this node may lack of a partition is what was committed with its vote, and what it answered with. Of n replicas a majority m voted
  * for that, so at least m - 1 of the n - 1 others did, and any n - m + 1 of them include one who did. So it asks that many. Each of them
- * must itself be in sync there, and with each
+ * must itself be in sync there, or intact if it has left (sync-sources.ts), and with each
  *
  *   1. `vouch` begins it. The peer answers `fenced`: where the numbers of its own transactions stand, which is this node's memory horizon;
  *   2. `drained`: every transaction that the peer had voted for there when it was asked, and was undecided, is decided and applied. With it
  *      comes the latest timestamp that the peer knows: no write shall come before what was read meanwhile;
  *   3. then an exchange that begins now brings whatever is newer there, to its end, and the peer's past is taken over;
- *   4. `attest`, `attested`: the peer's copy has been in sync all the time.
+ *   4. `attest`, `attested`: the peer's copy has been so all the time.
  *
  * It begins anew with every session, and for a partition whenever one of the two finds damage there. What was attested stays true: it is in
  * the store by then.
@@ -237,10 +237,11 @@ export class Resync {
     const { topology, store, ledger, during } = this.#options;
     const evidence = this.#evidenceOf(partition);
     const isInSync = store.syncState.isInSync(partition);
-    const witnesses = [...evidence.attestedBy, ...isInSync ? [topology.self] : []];
+    const isIntact = store.syncState.isIntact(partition);
+    const witnesses = [...evidence.attestedBy, ...isIntact ? [topology.self] : []];
     const groups = syncSourceGroups(topology, store.syncState, partition);
     if (!groups.every((group) => meetsEveryMajority(group, witnesses))) return;
-    if (!isInSync && topology.full?.change && !groups.every((group) => knowsView(group, evidence.answeredBy, topology.self))) return;
+    if (!isInSync && topology.full?.change && !groups.every((group) => knowsView(group, evidence.answeredBy, topology.self, isIntact))) return;
     // What was learned on the way, of the others' incarnations too, is durable before anything rests on it.
     store.whenDurable(() => during(() => {
       if (this.#evidence.get(partition) !== evidence) return;

@@ -28,6 +28,8 @@ interface Stored {
   readonly doubtful: string;
   readonly damaged?: readonly number[];
   readonly arriving?: readonly number[];
+  /** Not implied by `arriving`, which also lists partitions that had lost data before they arrived. */
+  readonly intact?: readonly number[];
 }
 
 const rowKey = metaKey('doubts');
@@ -49,6 +51,8 @@ export class SyncState {
   readonly #arriving = new Set<number>();
   /** Of these, the ones that certainly have not been in sync yet: damage there makes this node forget nothing that it has said. */
   readonly #neverInSync = new Set<number>();
+  /** Of the arriving ones, those that had lost nothing before either. */
+  readonly #intact = new Set<number>();
   /** The loading mark is set: this node neither votes nor answers for client keys (backup/loading.ts). */
   isLoading = false;
   /** How often a partition was marked as out of sync since the start. */
@@ -75,6 +79,11 @@ export class SyncState {
     return this.#outOfSync[partition] === 0;
   }
 
+  /** Whether it has all that it ever voted on or answered with there. An arriving copy may, although it is out of sync. */
+  isIntact(partition: number): boolean {
+    return this.isInSync(partition) || this.#intact.has(partition);
+  }
+
   get count(): number {
     return this.#count;
   }
@@ -95,6 +104,7 @@ export class SyncState {
       this.#outOfSync[partition] = 1;
       this.#recorded[partition] = 1;
       if (!this.#neverInSync.has(partition)) this.#arriving.delete(partition);
+      this.#intact.delete(partition);
       this.#recovered.delete(partition);
       this.#recoveredAtFreeze.delete(partition);
       this.#lost.delete(partition);
@@ -107,9 +117,12 @@ export class SyncState {
 
   /** It is out of sync only because it has moved here: this node has said nothing in its new group, so it has forgotten nothing. */
   markArriving(partition: number, isNow = false): void {
+    // A crash would undo a resync that no checkpoint has written, so that one does not make up for a loss.
+    const isIntact = this.#recorded[partition] === 0 || this.#intact.has(partition);
     this.markOutOfSync([partition], this.#count === 0 ? 'the partition has moved here' : this.#why);
     this.#arriving.add(partition);
     if (isNow) this.#neverInSync.add(partition);
+    if (isIntact) this.#intact.add(partition);
   }
 
   /** Of one that is out of sync. */
@@ -195,11 +208,12 @@ export class SyncState {
     }
     const stored: Stored = { since: this.#since, why: this.#why, doubtful: bits.toString('base64'), damaged: [...this.#damaged] };
     const arriving = [...this.#arriving].filter((partition) => this.#recorded[partition] === 1);
-    return bookkeepingPut(rowKey, Buffer.from(JSON.stringify(arriving.length === 0 ? stored : { ...stored, arriving })));
+    const intact = arriving.filter((partition) => this.#intact.has(partition));
+    return bookkeepingPut(rowKey, Buffer.from(JSON.stringify(arriving.length === 0 ? stored : { ...stored, arriving, intact })));
   }
 
   #restore(value: Buffer): void {
-    const { since, why, doubtful, damaged = [], arriving = [] } = JSON.parse(value.toString()) as Stored;
+    const { since, why, doubtful, damaged = [], arriving = [], intact = [] } = JSON.parse(value.toString()) as Stored;
     const bits = Buffer.from(doubtful, 'base64');
     if (bits.length !== Math.ceil(this.#partitions / 8)) {
       throw new StoreError('corrupt-table', `the record 'doubts' of the data table can't be read. ${replaceNode}`, { name: 'doubts' });
@@ -207,6 +221,7 @@ export class SyncState {
     this.#since = since;
     this.#why = why;
     for (const partition of arriving) this.#arriving.add(partition);
+    for (const partition of intact) this.#intact.add(partition);
     for (const partition of damaged) this.#damaged.add(partition);
     for (let partition = 0; partition < this.#partitions; partition++) {
       this.#outOfSync[partition] = ((bits[partition >> 3] as number) >> (partition & 7)) & 1;

@@ -32,6 +32,8 @@ export interface Node {
   readonly knowsSettled: boolean;
   /** It may have lost data, through a lost disk or a damaged row. */
   readonly hasLostData: boolean;
+  /** It has lost nothing, or has resynchronized since. */
+  readonly isIntact: boolean;
   /** Its vote gate rejects coordinators that do not know of the lost disk. */
   readonly knowsLoss: boolean;
   readonly isDead: boolean;
@@ -69,6 +71,7 @@ export const emptyNode: Node = {
   ...noEvidence,
   knowsSettled: false,
   hasLostData: false,
+  isIntact: true,
   knowsLoss: false,
   isDead: false,
 };
@@ -83,14 +86,15 @@ export function keyOf(
   roles: readonly number[],
 ): string {
   const codes = nodes.map(
-    ({ view, copy, durable, lock, witnesses, knowsSettled, hasLostData, knowsLoss, isDead }, at) => {
+    ({ view, copy, durable, lock, witnesses, knowsSettled, hasLostData, isIntact, knowsLoss, isDead }, at) => {
       let code = codeOf(copy) | (codeOf(durable) << 6) | (view << 12) | ((lock ?? 3) << 14) | (sizeOf(witnesses) << 16);
       code |=
         (+hasLostData << 19) |
         (+knowsLoss << 20) |
         (+isDead << 21) |
         (+has(reported, at) << 22) |
-        (+knowsSettled << 23);
+        (+knowsSettled << 23) |
+        (+isIntact << 24);
       for (const { votes } of transactions) code = (code << 1) | +has(votes, at);
       return (
         (code << 4) | nodes.reduce((given, other) => given + +has(other.witnesses, at) + +has(other.answers, at), 0)

@@ -77,11 +77,13 @@ export type GroupsMistake =
   | 'a witness has not adopted the view'
   | 'a witness does not wait for what it voted on'
   | 'a witness keeps its read watermark to itself'
-  | 'who has left is a witness though out of sync'
+  | 'who has left is a witness though it has lost data'
+  | 'who has left must be in sync'
+  | 'who returns does not count itself'
   | 'who has left applies no outcomes'
   | 'who has left is not asked'
   | 'who stays does not count itself'
-  | 'who is out of sync counts itself'
+  | 'who has lost data counts itself'
   | 'a newcomer needs the present group too'
   | 'half of a group need not answer a newcomer'
   | 'after a loss half of a group need not answer'
@@ -177,9 +179,8 @@ export class Groups implements Model<State> {
       const missed = writers.find((other) => other !== reader && transactions[other]!.timestamp <= timestamp);
       if (this.#plans[reader]!.reads && missed !== undefined) return `T${reader} has missed what T${missed} wrote`;
     }
-    // A data loss is unrecoverable in a group of one, or combined with a dead new replica: no node can then know what
-    // was committed.
-    const toleratesLoss = state.abandoned === null && this.#groups.every((group) => sizeOf(group) > 1);
+    // A data loss is unrecoverable in a group of one: no node can then know what was committed.
+    const toleratesLoss = this.#groups.every((group) => sizeOf(group) > 1);
     const mustEnd = !state.nodes.some(({ hasLostData }) => hasLostData) || toleratesLoss;
     return isEnd && mustEnd && !this.#isOver(state) ? 'the move stands still' : null;
   }
@@ -207,8 +208,8 @@ export class Groups implements Model<State> {
     if (this.#isSettled(state, newest) || this.#mistake === 'a move before the last one is settled') {
       step(`view ${next.newest} is chosen`, next);
     } else if ((this.#newReplica(newest) & ~this.#group(next.newest)) !== 0) {
-      // The node keeps running, because the operator may be wrong.
-      step(`the new replica is declared dead, and view ${next.newest} is chosen`, { ...next, abandoned: newest });
+      // The node keeps running: self-healing replaces live nodes, and an operator may be wrong about a dead one.
+      step(`the new replica is abandoned, and view ${next.newest} is chosen`, { ...next, abandoned: newest });
     }
   }
 
@@ -280,6 +281,7 @@ export class Groups implements Model<State> {
         ...noEvidence,
         copy: { ...copy, sync: isAwaited ? Sync.level : Sync.in },
         knowsSettled: false,
+        isIntact: true,
       });
       return step(`${nameOf(at)} completes its resync`, next);
     }
@@ -328,11 +330,12 @@ export class Groups implements Model<State> {
     return this.#with(state, knowsLoss ? peer : asker, { ...dropped, knowsLoss: true });
   }
 
-  #mayBeSyncSource({ view, copy, lock }: Node, at: number): boolean {
+  #mayBeSyncSource({ view, copy, lock, isIntact }: Node, at: number): boolean {
     const hasLeft = !has(this.#group(view), at);
     if (hasLeft && this.#mistake === 'who has left is not asked') return false;
     if (lock !== null && this.#mistake !== 'a witness does not wait for what it voted on') return false;
-    return copy.sync !== Sync.out || (hasLeft && this.#mistake === 'who has left is a witness though out of sync');
+    if (!hasLeft || this.#mistake === 'who has left must be in sync') return copy.sync !== Sync.out;
+    return isIntact || this.#mistake === 'who has left is a witness though it has lost data';
   }
 
   /**
@@ -352,25 +355,31 @@ export class Groups implements Model<State> {
 
   #hasEnough(node: Node, at: number, group: NodeSet): boolean {
     if (this.#mistake === 'one witness is enough') return node.witnesses !== 0;
-    const countsItself =
-      node.copy.sync === Sync.out
-        ? this.#mistake === 'who is out of sync counts itself'
-        : this.#mistake !== 'who stays does not count itself';
+    const countsItself = this.#countsItself(node);
     const heard = (nodes: NodeSet): number => sizeOf(group & (countsItself ? nodes | only(at) : nodes));
     return heard(node.witnesses) >= blockingOf(group) && heard(node.answers) >= this.#answersWanted(node, at, group);
+  }
+
+  #countsItself({ copy, isIntact }: Node): boolean {
+    if (!isIntact) return this.#mistake === 'who has lost data counts itself';
+    if (copy.sync !== Sync.out) return this.#mistake !== 'who stays does not count itself';
+    return (
+      this.#mistake !== 'who returns does not count itself' &&
+      this.#mistake !== 'a newcomer needs the present group too'
+    );
   }
 
   /**
    * A lost disk also loses the view. Half of an even-sized group may be equally out of date, and would readmit the node
    * to an obsolete group.
    */
-  #answersWanted({ copy, hasLostData }: Node, at: number, group: NodeSet): number {
+  #answersWanted({ copy, hasLostData, isIntact }: Node, at: number, group: NodeSet): number {
     const waives = hasLostData
       ? 'after a loss half of a group need not answer'
       : 'half of a group need not answer a newcomer';
     return copy.sync !== Sync.out || this.#mistake === waives
       ? 0
-      : Math.min(majorityOf(group), sizeOf(group & ~only(at)));
+      : Math.min(majorityOf(group), sizeOf(isIntact ? group : group & ~only(at)));
   }
 
   /** A transaction begins with its first OK vote, in the view of that voter. */
@@ -433,11 +442,12 @@ export class Groups implements Model<State> {
       step(`${nameOf(at)} ${what}`, this.#with(state, at, { ...noEvidence, ...change }));
     if (this.#mishap === 'death') happens('dies', { isDead: true });
     if (this.#mishap === 'lost disk')
-      happens('loses its disk and its view', { ...emptyNode, hasLostData: true, knowsLoss: true });
+      happens('loses its disk and its view', { ...emptyNode, hasLostData: true, isIntact: false, knowsLoss: true });
     if (this.#mishap === 'damage') {
       happens('finds damage', {
         copy: { ...copy, sync: Sync.out, version: 0 },
         hasLostData: this.#mistake !== 'damage is no loss',
+        isIntact: false,
       });
     }
     if (this.#mishap === 'restart') {

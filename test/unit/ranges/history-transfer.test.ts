@@ -110,3 +110,33 @@ it.each([
   expect(asked).toEqual(expect.arrayContaining(isWhole ? keys : damaged));
   expect(asked.length).toBeLessThanOrEqual(isWhole ? 200 : 40);
 });
+
+it.each([
+  ['b', 5],
+  ['c', undefined],
+])('takes a version below the collection mark only from the original group: %s', (source, expected) => {
+  const { store, runtime } = openStore();
+  store.format.raise(2, () => {});
+  runtime.settle();
+  const partition = partitionOf('k');
+  store.versions.collect(partition, 7);
+  store.install(partition, 'k', 9, toValue('new'));
+  const questions: Recall[] = [];
+  const moves = ['ab', 'abc'].map((group) => ({ isSettled: false, before: { members: [...group] } }));
+  const transfer = new HistoryTransfer({
+    store,
+    pageRowsMax: 100,
+    topology: { partitionOf, groupOf: () => moves[0].before, movesOf: () => moves },
+    pacer: { spent: () => {}, work: (keep: () => void) => keep() },
+    outbox: { send: (_peer: string, question: Recall) => questions.push(structuredClone(question)) },
+  } as unknown as HistoryTransferOptions);
+  transfer.take(
+    source,
+    partition,
+    () => true,
+    () => {},
+  );
+  for (const [, request, , , named] of questions)
+    transfer.onRecalled(source, [Tag.recalled, request, [0], named.length > 0 ? ['k', 5, toValue('old')] : [], 1]);
+  expect(store.past.history.entryAt('k', 8)?.version).toBe(expected);
+});

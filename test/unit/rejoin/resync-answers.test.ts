@@ -7,7 +7,7 @@ import { ResyncAnswers, type ResyncAnswersOptions } from '../../../node/rejoin/r
 import { Kind } from '../../../node/store/records.ts';
 import { bodyOf } from '../commit/bodies.ts';
 import { Replica } from '../commit/replica.ts';
-import { keysIn, partitionWhere, viewOf } from '../commit/topologies.ts';
+import { keysIn, partitionWhere, viewOf, withMove } from '../commit/topologies.ts';
 
 const topology = new Topology(viewOf(4), 'n1');
 const shared = partitionWhere(topology, (members) => members.includes('n1') && members.includes('n2'));
@@ -123,6 +123,18 @@ describe('a replica that is asked by a peer out of sync', () => {
     expect(bench.heard()).toEqual([[Tag.drained, 4, [shared], bench.replica.clock.last]]);
     bench.resyncAnswers.onAttest('n2', [Tag.attest, 4, [shared, other]]);
     expect(bench.heard()).toEqual([[Tag.attested, 4, [shared, other]]]);
+  });
+
+  it.each([[3, true], [2, false]])('is a source after it left, returned and left again, unless it would be the only one; of %i replicas: %s', (replicas, isSource) => {
+    const moving = new Topology(viewOf(5, replicas), 'n1');
+    const partition = partitionWhere(moving, (members) => members.includes('n1') && members.includes('n2'));
+    const spare = ['n3', 'n4', 'n5'].find((id) => !moving.groupOf(partition).members.includes(id));
+    let { view } = moving;
+    for (const [added, removed] of [[spare, 'n1'], ['n1', spare], [spare, 'n1']]) moving.adopt((view = withMove(view, partition, added, removed)));
+    const bench = new Bench({ topology: moving });
+    bench.replica.store.syncState.markArriving(partition);
+    bench.resyncAnswers.onVouch('n2', [Tag.vouch, 4, [partition]]);
+    expect(bench.heard().some(([tag, , partitions]) => tag === Tag.drained && partitions.length > 0)).toBe(isSource);
   });
 
   it('forgets with the session what it had begun to say', () => {

@@ -179,6 +179,15 @@ describe('a partition that moves', () => {
     expect([isDoneAfter('n4', 'n2'), isDoneAfter('n3')]).toEqual([false, true]);
   });
 
+  it.each([[false, true], [true, false]])('counts a replica that returns before it settles for the group that it had left; with lost data: %s', (hasLost, isDone) => {
+    const { bench, partition, view, isDoneAfter, forget } = moved(4, 'n1 n2 n3', 'n4', 'n1');
+    if (hasLost) forget();
+    bench.topology.adopt(withMove(view, partition, 'n1', 'n4'));
+    bench.replica.store.syncState.markArriving(partition);
+    bench.resync.viewChanged();
+    expect([isDoneAfter('n2'), isDoneAfter('n4')]).toEqual([false, isDone]);
+  });
+
   it('needs an answer of both of a group of two', () => {
     const { isDoneAfter } = moved(3, 'n2 n3', 'n1', null);
     expect([isDoneAfter('n2'), isDoneAfter('n3')]).toEqual([false, true]);

@@ -1,9 +1,32 @@
 import { describe, expect, it } from 'vitest';
 import { markLost, readFacts } from '../../../node/store/meta.ts';
+import { bookkeepingPut, metaKey } from '../../../node/store/rows.ts';
+import { SyncState } from '../../../node/store/sync-state.ts';
 import { caught } from './caught.ts';
 import { closeStore, identity, openStore, partitions, partitionOf, toValue } from './helpers.ts';
 
 const inSync = ({ store }: ReturnType<typeof openStore>): boolean[] => Array.from({ length: partitions }, (_, partition) => store.syncState.isInSync(partition));
+
+describe('a partition that arrives', () => {
+  const intact = ({ store }: ReturnType<typeof openStore>): boolean[] => [0, 1, 2, 3].map((partition) => store.syncState.isIntact(partition));
+
+  it('is intact, also after a restart, unless it has lost data that no checkpoint has restored', () => {
+    const opened = openStore();
+    const { syncState } = opened.store;
+    syncState.markOutOfSync([1, 2], 'of a test');
+    syncState.markInSync(2);
+    for (const partition of [0, 0, 1, 2, 3]) syncState.markArriving(partition, true);
+    syncState.markOutOfSync([3], 'of a test');
+    expect([intact(opened), intact(openStore(closeStore(opened)))]).toEqual([[true, false, false, false], [true, false, false, false]]);
+  });
+
+  it('is not intact by a record of 0.6.0, which does not say so', () => {
+    const record = { since: 0, why: 'of a test', doubtful: 'AQ==', damaged: [], arriving: [0] };
+    const [, row] = bookkeepingPut(metaKey('doubts'), Buffer.from(JSON.stringify(record)));
+    const syncState = new SyncState({ get: () => row ?? undefined }, partitions, () => 0);
+    expect([syncState.isArriving(0), syncState.isIntact(0)]).toEqual([true, false]);
+  });
+});
 
 describe('partitions that are out of sync', () => {
   it('count at once, are durable with the next checkpoint, and end there too', () => {

@@ -2,7 +2,7 @@
  * A new group has everything that the previous one committed. Evidence from a group of n replicas with majority m means
  * attestations from n - m + 1 of them, each of which knew of the move before it was asked.
  *
- * - A new replica does not vote, answer or attest until it has evidence from the previous group.
+ * - A new replica does not vote, answer or attest until it has evidence from the group before each unsettled move.
  * - A move is settled only when the new replica has that evidence on disk; after a removal, when all remaining replicas
  *   have it, counting themselves. Members that are out need not, if a majority has it.
  * - A node that loses its data before the move is settled needs evidence from both groups.
@@ -102,10 +102,14 @@ export class NewReplicasHaveEvidence implements Rule {
   }
 
   #speaksFor(node: string, partition: number, epoch: number, what: string): void {
-    const last = this.#history.views.switchesOf(partition).findLast((each) => each.epoch <= epoch);
+    const switches = this.#history.views.switchesOf(partition).filter((each) => each.epoch <= epoch);
+    const last = switches.at(-1);
     if (last === undefined || last.isSettled) return;
     const words = `${node} ${what} partition ${partition}, which has moved in epoch ${last.epoch},`;
-    if (last.added === node) this.#demand(last.before, this.#sources(node, last), words);
+    if (last.added === node) {
+      for (const { before } of switches.filter(({ isSettled }) => !isSettled))
+        this.#demand(before, [node, ...this.#sources(node, last)], words);
+    }
     const { rebornAtMs = -1 } = this.#history.incarnationOf(node) ?? {};
     if (rebornAtMs <= last.atMs || !last.after.includes(node)) return;
     const since = (this.#attestations.get(`${node} ${partition}`) ?? []).filter(({ atMs }) => atMs >= rebornAtMs);

@@ -62,7 +62,7 @@ export class ResyncIsComplete implements Rule {
     this.#unreported.set(`${to} ${question}`, unreported?.[0] ?? null);
   }
 
-  sent({ atMs, from, to, message }: Observed): void {
+  sent({ atMs, from, to, process, message }: Observed): void {
     switch (message[0]) {
       case Tag.vouch: {
         const { rebornAt = 0 } = this.#history.incarnationOf(from) ?? {};
@@ -75,7 +75,8 @@ export class ResyncIsComplete implements Rule {
       }
       case Tag.attested:
         for (const partition of fieldsOf(message).partitions) {
-          this.#speaksFor(from, partition, 'attests what it');
+          if (!this.#cameAndLeftSinceLoss(from, process, partition))
+            this.#speaksFor(from, partition, 'attests what it');
           getOrAdd(this.#attesters, `${to} ${partition}`, () => new Set()).add(from);
         }
         return;
@@ -103,6 +104,20 @@ export class ResyncIsComplete implements Rule {
         return this.#checkScan(from, to, fieldsOf(message).request);
       default:
     }
+  }
+
+  /** A replaced new replica attests only its votes since it came, and a loss before that has taken none of them. */
+  #cameAndLeftSinceLoss(node: string, process: string, partition: number): boolean {
+    const { views } = this.#history;
+    const { rebornAtMs = -1 } = this.#history.incarnationOf(node) ?? {};
+    const epoch = views.announcedBy(process);
+    const first = views
+      .at(epoch)
+      ?.moves.find(
+        (move) => move.partition === partition && !move.isSettled && [move.added, move.removed].includes(node),
+      );
+    const arrival = views.switchesOf(partition).find((each) => each.epoch === first?.epoch);
+    return arrival?.added === node && rebornAtMs < arrival.atMs && !views.groupOf(partition, epoch).includes(node);
   }
 
   #drained(from: string, to: string, request: number, partitions: readonly number[]): void {
