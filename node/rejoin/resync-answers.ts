@@ -4,6 +4,7 @@
  * It confirms a partition to the peer as soon as every transaction that it had voted for there, when it was asked, is decided and applied.
  * That ends when it finds damage of its own in the partition, or when the session ends.
  */
+import { namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Attest, type Vouch } from '../../client/wire/messages/messages.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -41,6 +42,8 @@ const commitMs = 5;
 /** What a peer has asked for. */
 interface IncomingRequest {
   readonly request: number;
+  /** A peer of 0.6.0 would take stale rows from a source that is not in sync (ranges/history-transfer.ts). */
+  readonly acceptsIntact: boolean;
   /** The peer was told from which of this node's transactions on it knows all that it did. */
   hasHorizon: boolean;
   /**
@@ -63,14 +66,16 @@ export class ResyncAnswers {
   }
 
   /** Answered when the view, and all that is known of the peer's incarnations, is durable. */
-  onVouch(from: string, [, request, partitions]: Vouch): void {
+  onVouch(from: string, message: Vouch): void {
+    const [, request, partitions] = message;
+    const acceptsIntact = namesOf(message)['acceptsIntact'] === true;
     const { topology, store, outbox, during } = this.#options;
     this.#incoming.delete(from);
     store.whenDurable(() => during(() => {
       if (!outbox.isUp(from)) return;
       const shared = partitions.filter((partition) => topology.vouchesFor(partition) && topology.groupOf(partition).members.includes(from));
       const waiting = new Map(shared.map((partition) => [partition, null]));
-      this.#incoming.set(from, { request, hasHorizon: false, waiting, drained: new Set() });
+      this.#incoming.set(from, { request, acceptsIntact, hasHorizon: false, waiting, drained: new Set() });
       // It has to know that this node has the view, also if there is nothing to confirm (sync-sources.ts).
       if (topology.full?.change) outbox.send(from, [Tag.drained, request, [], 0]);
       this.tick();
@@ -111,7 +116,7 @@ export class ResyncAnswers {
     for (const [peer, incoming] of this.#incoming) {
       const { request, waiting, drained } = incoming;
       if (mayTellHorizon && !incoming.hasHorizon) incoming.hasHorizon = this.#tellHorizon(peer, request);
-      const due = [...waiting].filter(([partition, awaited]) => awaited === null && this.#isSource(partition));
+      const due = [...waiting].filter(([partition, awaited]) => awaited === null && this.#isSource(partition, incoming));
       if (due.length > 0) this.#takeStock(due.map(([partition]) => partition), waiting);
       const now: number[] = [];
       for (const [partition, awaited] of waiting) {
@@ -128,10 +133,10 @@ export class ResyncAnswers {
    * A replica that has left does not resync, so it would never answer if it had to be in sync (sync-sources.ts). But only a source that
    * is in sync passes on the collection mark, so one that is not must not suffice for the original group.
    */
-  #isSource(partition: number): boolean {
+  #isSource(partition: number, { acceptsIntact }: IncomingRequest): boolean {
     const { topology, store: { syncState } } = this.#options;
     if (syncState.isInSync(partition)) return true;
-    if (topology.isMine(partition) || !syncState.isIntact(partition)) return false;
+    if (!acceptsIntact || topology.isMine(partition) || !syncState.isIntact(partition)) return false;
     return !meetsEveryMajority(originalGroup(topology, partition), [topology.self]);
   }
 

@@ -17,7 +17,8 @@
  * When a partition moves, the newcomer asks the group before it in the same way; after a removal all who stay do, while they go on voting,
  * and are *level* then (sync-sources.ts).
  */
-import { Tag, type Attested, type Drained, type Fenced } from '../../client/wire/messages/messages.ts';
+import { addNames } from '../../client/wire/messages/fields.ts';
+import { Tag, type Attested, type Drained, type Fenced, type Vouch } from '../../client/wire/messages/messages.ts';
 import type { TargetedSync } from '../anti-entropy/targeted-sync.ts';
 import { invariant } from '../invariant.ts';
 import type { KnownIdentities } from '../membership/known-identities.ts';
@@ -276,7 +277,8 @@ export class Resync {
     if (isAsked) return;
     const request = ++this.#lastRequest;
     this.#outgoing.set(peer, { request, partitions: new Map(partitions.map((partition) => [partition, asked])), exchanged: [] });
-    outbox.send(peer, [Tag.vouch, request, partitions]);
+    const vouch: Vouch = [Tag.vouch, request, partitions];
+    outbox.send(peer, partitions.some(this.#isMoving) ? addNames(vouch, { acceptsIntact: true }) : vouch);
   }
 
   #wantedFrom(peer: string): number[] {

@@ -125,7 +125,11 @@ describe('a replica that is asked by a peer out of sync', () => {
     expect(bench.heard()).toEqual([[Tag.attested, 4, [shared, other]]]);
   });
 
-  it.each([[3, true], [2, false]])('is a source after it left, returned and left again, unless it would be the only one; of %i replicas: %s', (replicas, isSource) => {
+  it.each([
+    ['is a source as one of three', 3, { acceptsIntact: true }, true],
+    ['is no source as one of two', 2, { acceptsIntact: true }, false],
+    ['is no source for a peer of 0.6.0', 3, {}, false],
+  ])('after it left, returned and left again, %s', (_what, replicas, names, isSource) => {
     const moving = new Topology(viewOf(5, replicas), 'n1');
     const partition = partitionWhere(moving, (members) => members.includes('n1') && members.includes('n2'));
     const spare = ['n3', 'n4', 'n5'].find((id) => !moving.groupOf(partition).members.includes(id));
@@ -133,7 +137,7 @@ describe('a replica that is asked by a peer out of sync', () => {
     for (const [added, removed] of [[spare, 'n1'], ['n1', spare], [spare, 'n1']]) moving.adopt((view = withMove(view, partition, added, removed)));
     const bench = new Bench({ topology: moving });
     bench.replica.store.syncState.markArriving(partition);
-    bench.resyncAnswers.onVouch('n2', [Tag.vouch, 4, [partition]]);
+    bench.resyncAnswers.onVouch('n2', [Tag.vouch, 4, [partition], names]);
     expect(bench.heard().some(([tag, , partitions]) => tag === Tag.drained && partitions.length > 0)).toBe(isSource);
   });
 
