@@ -33,21 +33,29 @@ function pageLoadMs({ conditions }: Plan): number {
 export class RateProbe {
   readonly #plan: Plan;
   readonly #nowMs: () => number;
-  /** How long a write may take without faults. The plan gives a floor, because the replicas and their distances may change. */
-  usualMs: number;
+  readonly #replicas: () => number;
+  /** How long a write took before the faults. The plan gives a floor, because the replicas and their distances may change. */
+  #measuredMs: number;
   /** Infinite in a run without a burst. */
   #usualBurstMs = Infinity;
 
-  constructor(plan: Plan, nowMs: () => number) {
+  constructor(plan: Plan, nowMs: () => number, replicas: () => number) {
     this.#plan = plan;
     this.#nowMs = nowMs;
-    this.usualMs = longLatencyMs(plan.conditions) + pageLoadMs(plan) + (plan.shape.timing.tickIntervalMs ?? 0);
+    this.#replicas = replicas;
+    this.#measuredMs = longLatencyMs(plan.conditions) + pageLoadMs(plan) + (plan.shape.timing.tickIntervalMs ?? 0);
+  }
+
+  /** The measurement lacks the round trip to replicas that an operator has added since, and a commit waits for them. */
+  get usualMs(): number {
+    const hasMoreReplicas = this.#replicas() > this.#plan.shape.replicationFactor;
+    return this.#measuredMs + (hasMoreReplicas ? 2 * longLatencyMs(this.#plan.conditions) : 0);
   }
 
   /** The writes are spaced as in the check. Started together, they would share their messages and give only one sample. */
   async measure(client: Client): Promise<void> {
     const committed = (await this.#writeWindow(client, Infinity)).filter(Number.isFinite).sort((a, b) => a - b);
-    this.usualMs = Math.max(this.usualMs, ...committed.slice(0, timelyMin));
+    this.#measuredMs = Math.max(this.#measuredMs, ...committed.slice(0, timelyMin));
     if (this.#plan.injections.some(isLoad)) this.#usualBurstMs = Math.max(this.usualMs, await this.#burstMs(client));
   }
 

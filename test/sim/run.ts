@@ -131,7 +131,7 @@ class Run {
     this.#cluster = new SimCluster(this.#world, shape, conditions, makeNode);
     this.#cluster.onlyStops = hasOnlyStops(plan);
     this.#nemesis = new Nemesis(this.#cluster, injections);
-    this.#rate = new RateProbe(plan, () => this.#world.nowMs);
+    this.#rate = new RateProbe(plan, () => this.#world.nowMs, () => this.#cluster.roster.view.replicationFactor);
     this.#chronicle = new Chronicle(this.#world, plan);
     if (plan.readers !== undefined) this.#chronicle.open(this.#cluster.rules);
     // Only an administrator may load a cluster.
