@@ -18,7 +18,7 @@ export interface Coverage {
 
 export interface Assessment {
   readonly topology: Topology;
-  /** False if the nodes whose directories are in place can resync the others by themselves. */
+  /** False if the nodes whose directories are in place can resync the others from copies that are in sync. */
   readonly isNeeded: boolean;
   /** Partition counts. */
   readonly coverage: Coverage;

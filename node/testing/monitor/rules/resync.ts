@@ -3,7 +3,7 @@
  * that very replica is needed next, but it is incorrect at once.
  *
  * - A node that lost its data serves a partition only after n - m + 1 other in-sync replicas have attested that it may
- *   (n replicas, majority m).
+ *   (n replicas, majority m). A replica that has left in a move need only be intact (rejoin/sync-sources.ts).
  * - A node that reports all its votes in a partition as decided has voted for nothing there that is committed later.
  * - A node that knows of another's data loss votes only for coordinators that reported the same loss before the
  *   prepare. The same applies to nodes that request a scan.
