@@ -34,7 +34,7 @@ export class RateProbe {
   readonly #plan: Plan;
   readonly #nowMs: () => number;
   readonly #replicas: () => number;
-  /** How long a write took before the faults. The plan gives a floor, because the replicas and their distances may change. */
+  /** The usual time before the faults. The plan gives a floor, because the replicas and their distances may change. */
   #measuredMs: number;
   /** Infinite in a run without a burst. */
   #usualBurstMs = Infinity;
@@ -46,10 +46,10 @@ export class RateProbe {
     this.#measuredMs = longLatencyMs(plan.conditions) + pageLoadMs(plan) + (plan.shape.timing.tickIntervalMs ?? 0);
   }
 
-  /** The measurement lacks the round trip to replicas that an operator has added since, and a commit waits for them. */
+  /** A write to a single replica has no round trip between nodes. It needs one when an operator has added replicas. */
   get usualMs(): number {
-    const hasMoreReplicas = this.#replicas() > this.#plan.shape.replicationFactor;
-    return this.#measuredMs + (hasMoreReplicas ? 2 * longLatencyMs(this.#plan.conditions) : 0);
+    const hasNewRoundTrip = this.#plan.shape.replicationFactor === 1 && this.#replicas() > 1;
+    return this.#measuredMs + (hasNewRoundTrip ? 2 * longLatencyMs(this.#plan.conditions) : 0);
   }
 
   /** The writes are spaced as in the check. Started together, they would share their messages and give only one sample. */

@@ -40,5 +40,5 @@ export const regressions: readonly Regression[] = [
   { seed: 750349795, story: 'Two of five members were down and one was out, so the nodes took themselves for cut off and healed nothing.' },
   { seed: 262376394, story: 'A batch filled the key filter of a node without a head cache, and then read its cold rows in one turn.' },
   { seed: 735826540, story: 'After a lost disk, three replicas waited for a sync source that had been replaced before it was in sync.' },
-  { seed: 704934142, story: 'The liveness check demanded of five replicas the write time that it had measured with one.' },
+  { seed: 704934142, story: 'The liveness check kept its limit for one replica after an operator had raised the number to five.' },
 ];
