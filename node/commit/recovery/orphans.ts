@@ -36,14 +36,15 @@ export class Orphans {
 
   tick(): void {
     if (this.#options.ledger.undecided.size === 0) return;
-    const { ledger, recovery, nowMs, randomUint32 } = this.#options;
+    const { topology, ledger, recovery, nowMs, randomUint32 } = this.#options;
+    const isAlone = topology.present.view.members.length === 1;
     const now = nowMs();
     let room = recovery.roomBesideCoordinators;
     for (const record of ledger.undecided) {
       const ageMs = now - record.sinceMs;
       if (ageMs < this.#options.orphanRecoveryDelayMs || !this.#isDue(record, ageMs)) continue;
-      // About one look in two, so that replicas of the same rank do not all start in the same instant.
-      if (randomUint32() % 2 === 0 || recovery.isActive(record.id) || record.body === null) continue;
+      // About one look in two, so that replicas of the same rank do not all start in the same instant. A sole node has no rival.
+      if ((!isAlone && randomUint32() % 2 === 0) || recovery.isActive(record.id) || record.body === null) continue;
       if (this.#hasCoordinator(record) && room-- <= 0) continue;
       recovery.start(
         { id: record.id, epoch: record.epoch, protocolNumber: record.protocol, partitions: ledger.parse(record.body).partitions },

@@ -15,3 +15,7 @@ it.each(livesFor('lives of a backup series'))('a series keeps its promises: seed
 it('a run that loses its only file still passes over its predecessor’s late upload', async () => {
   await expect(new Life(49_046_457).run()).resolves.toBeUndefined();
 });
+
+it('a copy with an undecided record of its backup reports its lag in time', async () => {
+  await expect(new Life(729_334_781).run()).resolves.toBeUndefined();
+});

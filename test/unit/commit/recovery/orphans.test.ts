@@ -20,8 +20,8 @@ class Bench {
   readonly running = new Set<number>();
   random = 1;
 
-  constructor(self: string) {
-    const topology = new Topology(viewOf(4), self);
+  constructor(self: string, nodes = 4) {
+    const topology = new Topology(viewOf(nodes), self);
     this.replica = Replica.open(topology);
     const { ledger, outbox, runtime } = this.replica;
     const shared = { topology, ledger, outbox, nowMs: () => runtime.clock.monotonicMs(), randomUint32: () => this.random, log: runtime.log };
@@ -62,6 +62,13 @@ describe('locks that nobody seems to release', () => {
     const bench = new Bench(self);
     bench.prepare(home, 'n4', 1);
     expect(bench.delay()).toBe(expected);
+  });
+
+  it('are recovered by a sole node without a random wait', () => {
+    const bench = new Bench('n1', 1);
+    bench.random = 0;
+    bench.prepare(0, 'n1', incarnation - 1);
+    expect(bench.delay()).toBe(orphanRecoveryDelayMs);
   });
 
   it('of a coordinator’s former life are orphaned, though it is there', () => {
