@@ -134,7 +134,9 @@ async function build(catalog: Catalog, { cut, point }: Located, options: PickOpt
 /** The last moment of a run is the last state of its database only if the writer has said so. */
 async function warningOfEnd(catalog: Catalog, { cut, point }: Located): Promise<string | undefined> {
   const branch = await catalog.branch(cut.branch);
-  const tail = branch?.isRun === true ? await catalog.tail(branch) : null;
+  // A writer that is killed right after its first backup leaves no run, but may have had later writes too.
+  const lacksRun = branch?.isOrphan === true && (await catalog.head())?.id === branch.id;
+  const tail = branch !== null && (branch.isRun || lacksRun) ? await catalog.tail(branch) : null;
   if (tail === null || point.instant < tail.end.instant) return undefined;
   if (tail.isFinal && !(await hasMissingStandby(catalog, cut.branch))) return undefined;
   return (

@@ -191,3 +191,12 @@ it('the loss of a handover’s first file does not bring back the displaced data
   store.disk.files.delete([...store.disk.files.keys()].findLast((path) => path.endsWith('start/run')));
   await expect(values()).rejects.toMatchObject({ kind: 'damaged' });
 });
+
+it('a restore warns of missing writes if the last writer has left a backup, but no run', async () => {
+  const { store, owner, settle } = await production();
+  await settle(owner.db.set('a', 2));
+  owner.host.crash();
+  for (const path of store.disk.files.keys()) if (/\/runs\/|\.owner/.test(path)) store.disk.files.delete(path);
+  expect((await pickMoment(store.series)).warning).toContain('did not end cleanly');
+  await expect(pickMoment(store.series, undefined, { requireCleanEnd: true })).rejects.toThrow('did not end cleanly');
+});
