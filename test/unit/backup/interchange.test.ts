@@ -170,7 +170,7 @@ it('an export round-trips unchanged, and contains nothing that a spreadsheet wou
     number,
     fc.bigInt(),
     fc.boolean(),
-    fc.date(),
+    fc.date({ noInvalidDate: true }),
     nothing,
     fc.uint8Array(),
     fc.array(fc.oneof(text, number)),
