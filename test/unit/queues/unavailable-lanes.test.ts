@@ -117,3 +117,23 @@ it('a lane is used again after an outage, even if a long list of it outlasts the
     await until(() => seen.includes('later'), 30_000);
     expect(new Set(seen)).toEqual(new Set(['first', 'second', 'later']));
   }));
+
+it('a worker finds its jobs even if its searches outlast the history', () =>
+  withLanes(async ({ db, until, lost, put, seen }) => {
+    const list = db.list.bind(db);
+    const tooSlow = vi.fn(() => Promise.reject(new DtpError('history-gone', 'The history is not kept that far back.')));
+    const isSearch = (selector, options) =>
+      (options?.keysOnly === true && options.pageSize !== undefined) ||
+      (Array.isArray(selector) && selector.length === 1 && selector[0].at(-1) === 'head');
+    vi.spyOn(db, 'list').mockImplementation((selector, options) =>
+      isSearch(selector, options) && options?.at === undefined
+        ? { toArray: tooSlow, [Symbol.asyncIterator]: () => ({ next: tooSlow }) }
+        : list(selector, options),
+    );
+    await put(lost, 'first');
+    const onError = vi.fn();
+    db.work(mails, (job) => void seen.push(job.message), { ...quiet, onError });
+    await until(() => seen.includes('first'));
+    expect(tooSlow).toHaveBeenCalled();
+    expect(onError).not.toHaveBeenCalled();
+  }));

@@ -8,9 +8,9 @@ import type { Handle } from '../../../data/handle.ts';
 import { isOldSerial } from '../rows/ids.ts';
 import type { LimitedHandle } from '../limited.ts';
 import type { Located } from '../rows/locate.ts';
-import { gapIdPrefix, kindOf, lanesOf, positionAt, readHeads, timeOf } from '../rows/rows.ts';
+import { gapIdPrefix, kindOf, lanesOf, positionAt, timeOf } from '../rows/rows.ts';
 import type { Blockage, Envelope, LaneName, Place, QueueKeys, QueueLimit, Settings } from '../rows/rows.ts';
-import { presentOf, withHistory } from '../rows/scan.ts';
+import { presentOf, readHeads, withHistory } from '../rows/scan.ts';
 import type { StoredSchedule } from '../producer/schedules.ts';
 
 export interface QueueStatus {

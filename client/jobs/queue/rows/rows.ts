@@ -392,11 +392,6 @@ export function addressOf(key: Parts): Address {
   return key.length === 2 ? placeOf(key) : { orderBy: key[1] as string, number: key[2] as number };
 }
 
-export async function readHeads(db: Handle<unknown>, keys: QueueKeys): Promise<(LaneName & LaneHead)[]> {
-  const rows = await db.list<LaneHead>([keys.family('head')]).toArray();
-  return rows.map(({ key, value }) => ({ priority: key[1] as number, lane: key[2] as number, ...value }));
-}
-
 /** The names of all queues or sagas that have rows. It reads one row of each. */
 export async function namesOf(db: Handle<unknown>, feature: QueueName['feature'] | 'participant'): Promise<string[]> {
   const names: string[] = [];

@@ -7,7 +7,7 @@ import type { Conditions, Selector } from '../../../ranges/selector.ts';
 import { routerOf } from '../../../router-of.ts';
 import { DtpError } from '../../../wire/errors.ts';
 import type { Handle } from '../../../data/handle.ts';
-import type { Envelope } from './rows.ts';
+import type { Envelope, LaneHead, LaneName, QueueKeys } from './rows.ts';
 
 const pageRowsMax = 200;
 const pageBytesMax = 1_024 * 1_024;
@@ -58,4 +58,9 @@ export async function withHistory<R>(db: Handle<unknown>, read: (at?: number) =>
   } finally {
     await snapshot.close();
   }
+}
+
+export async function readHeads(db: Handle<unknown>, keys: QueueKeys): Promise<(LaneName & LaneHead)[]> {
+  const rows = await withHistory(db, (at) => db.list<LaneHead>([keys.family('head')], { at }).toArray());
+  return rows.map(({ key, value }) => ({ priority: key[1] as number, lane: key[2] as number, ...value }));
 }

@@ -11,7 +11,8 @@ import { put, putInLane } from '../rows/place.ts';
 import { PermanentError, RetryLater } from '../queue.ts';
 import { release } from './release.ts';
 import { advanceChain, retireId, unmarkStuck } from '../rows/remove.ts';
-import { crashesOf, readHeads, type AttemptError, type Envelope, type LastFailure, type Place } from '../rows/rows.ts';
+import { crashesOf, type AttemptError, type Envelope, type LastFailure, type Place } from '../rows/rows.ts';
+import { readHeads } from '../rows/scan.ts';
 import { claimedVersion, isSuccessor, startSuccessor } from '../rows/successors.ts';
 import { doubledMs } from '../../../wire/backoff.ts';
 

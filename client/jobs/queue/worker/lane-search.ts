@@ -1,6 +1,7 @@
 /** Reads a queue's lanes so that one which does not answer, for lack of a majority or because of a lock, delays no other. */
 import type { Consumer } from './consumer.ts';
-import { emptyHead, readHeads, type LaneHead, type LaneName, type Place } from '../rows/rows.ts';
+import { emptyHead, type LaneHead, type LaneName, type Place } from '../rows/rows.ts';
+import { readHeads } from '../rows/scan.ts';
 
 type Search = (lane: LaneName, head: LaneHead) => Promise<Place[]>;
 

@@ -263,9 +263,11 @@ export class Lanes {
       const start = from === 'floor' ? lowest(recent, floor) : '';
       const pageSize = Math.min(1_000, 1 + [...claimed].filter((position) => position >= start).length);
       const selector = { prefix: keys.lane(name), start: keys.message(name, start) };
-      const list = db.list(selector, { keysOnly: true, pageSize, signal });
-      for await (const { key } of list) if (!claimed.has(key[1] as string)) return [placeOf(key)];
-      return [];
+      return withHistory(db, async (at) => {
+        const list = db.list(selector, { at, keysOnly: true, pageSize, signal });
+        for await (const { key } of list) if (!claimed.has(key[1] as string)) return [placeOf(key)];
+        return [];
+      });
     };
     await this.#searches[from].run(db.get<Settings | undefined>(keys.control('settings')).then(lanesOf), probeLane);
     this.#probedAtMs = router.nowMs();

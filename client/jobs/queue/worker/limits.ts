@@ -9,7 +9,8 @@ import { checkRange, invalid, refuseUnknown } from '../../../options.ts';
 import type { Transaction } from '../../../transaction/transaction.ts';
 import type { Consumer } from './consumer.ts';
 import { yearMs } from '../queue.ts';
-import { nextSerial, readHeads, type LaneHead, type LaneName, type QueueLimit } from '../rows/rows.ts';
+import { nextSerial, type LaneHead, type LaneName, type QueueLimit } from '../rows/rows.ts';
+import { readHeads } from '../rows/scan.ts';
 
 interface Starts {
   readonly id: string;
