@@ -134,7 +134,10 @@ describe('a replica that is asked by a peer out of sync', () => {
     const partition = partitionWhere(moving, (members) => members.includes('n1') && members.includes('n2'));
     const spare = ['n3', 'n4', 'n5'].find((id) => !moving.groupOf(partition).members.includes(id));
     let { view } = moving;
-    for (const [added, removed] of [[spare, 'n1'], ['n1', spare], [spare, 'n1']]) moving.adopt((view = withMove(view, partition, added, removed)));
+    for (const [added, removed] of [[spare, 'n1'], ['n1', spare], [spare, 'n1']]) {
+      view = withMove(view, partition, added, removed);
+      moving.adopt(view);
+    }
     const bench = new Bench({ topology: moving });
     bench.replica.store.syncState.markArriving(partition);
     bench.resyncAnswers.onVouch('n2', [Tag.vouch, 4, [partition], names]);
