@@ -19,3 +19,7 @@ it('a run that loses its only file still passes over its predecessor’s late up
 it('a copy with an undecided record of its backup reports its lag in time', async () => {
   await expect(new Life(729_334_781).run()).resolves.toBeUndefined();
 });
+
+it('an empty owner that releases the lock during a deployment reports its first write as not stored', async () => {
+  await expect(new Life(519_418_123).run()).resolves.toBeUndefined();
+});

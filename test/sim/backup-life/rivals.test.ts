@@ -6,7 +6,7 @@ import { takeOver } from '../../../client/backup/stream/handover.ts';
 import { queue } from '../../../client/index.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { LastBackup } from '../../../node/backup/last-backup.ts';
-import { useVirtualTime, type Machine } from './machine.ts';
+import { Machine, newSite, useVirtualTime } from './machine.ts';
 import { Process, useNoSettings } from './process.ts';
 import { production } from './production.ts';
 
@@ -277,4 +277,24 @@ it('a directory does not remember a sibling that has released its lease during a
   await last.close();
   owner.host.crash();
   expect(await write(scene, await owner.boot())).toBe('acknowledged');
+});
+
+it('an empty database leaves the series to a new machine, and then reports that its own writes are not stored', async () => {
+  const site = newSite(1);
+  const { world, settle } = site;
+  const empty = await new Machine(site, 'empty').boot();
+  empty.protect();
+  await world.runFor(2_000);
+  expect(empty.continuous.stream).toBeDefined();
+  const next = await new Machine(site, 'next').boot();
+  await settle(next.open());
+  await settle(next.db.set('b', 1));
+
+  await settle(empty.db.set('a', 1));
+  await world.runFor(10_000);
+  expect(empty.messages.join('\n')).toMatch(/does not store this database’s changes|are not being backed up/);
+  expect(await empty.close()).toBe(false);
+  await empty.boot();
+  expect(await settle(empty.db.get('a'))).toBe(1);
+  expect(await next.close()).toBe(true);
 });
