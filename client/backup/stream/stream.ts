@@ -177,7 +177,9 @@ export class Stream {
     await this.#job.target.sleep(blankMs);
     if (!this.writer.isBlank || this.#job.target.signal.aborted) return;
     await this.finish();
-    end(new StillBlank());
+    // The first write may have come while the store was answering. The lock is then kept for the next run.
+    await this.writer.catchUp();
+    end(this.writer.isBlank ? new StillBlank() : new RunEnded());
   }
 
   #keepCopying(): Promise<void> {

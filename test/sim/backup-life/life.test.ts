@@ -20,6 +20,6 @@ it('a copy with an undecided record of its backup reports its lag in time', asyn
   await expect(new Life(729_334_781).run()).resolves.toBeUndefined();
 });
 
-it('an empty owner that releases the lock during a deployment reports its first write as not stored', async () => {
+it('an empty owner may release the lock during a deployment, before its first write', async () => {
   await expect(new Life(519_418_123).run()).resolves.toBeUndefined();
 });

@@ -169,6 +169,7 @@ export class Life {
       this.#hold(machine, found);
       return false;
     }
+    machine.hasWrittenWithoutRun = machine.state.number === 0 && !machine.isGuarded && !machine.continuous?.stream;
     if (machine.successor) await this.#checkReturn(machine);
     this.#hold(machine, state);
     machine.writes.push({ state, atMs: store.nowMs, version: (await settle(machine.db.entry('state'))).version });
@@ -219,33 +220,21 @@ export class Life {
     if (owner?.isUp && world.random.chance(0.5)) await this.#stop(owner);
     fresh.isGuarded = true;
     const opening = this.#attempt(fresh.open(this.#settings));
-    let hasReportedLoss = false;
     if (owner?.isUp) {
       await world.runFor(1_500);
-      const hasYielded = this.#hasYielded(owner);
       await this.#write(owner);
-      // The series cannot show a write that came after its clean end, so the former owner's `close` must report it.
-      if (hasYielded) hasReportedLoss = !(await owner.close());
-      else await this.#stop(owner);
+      await this.#stop(owner);
     }
     const newest = await this.#truth.restore();
     const isOpen = await this.#started(fresh, opening);
     const hasWarned = fresh.messages.some((line) => line.includes('did not end cleanly'));
     const isRestored = fresh.messages.some((line) => line.includes(': Restored '));
-    if (isOpen && isRestored && owner && !owner.wasCutOff && !hasReportedLoss)
+    if (isOpen && isRestored && owner && !owner.wasCutOff && !owner.hasWrittenWithoutRun)
       assert.ok(hasWarned || includes(fresh.state, owner.state), 'open lacks writes, and has not warned');
     assert.ok(isOpen || this.#faults.store || this.#hasLostFile, 'a deployment has failed without a fault');
     if (isOpen && !(newest instanceof BackupFault)) assert.ok(includes(fresh.state, newest), 'open has lost writes');
     if (isOpen && hasWarned && owner)
       for (let state = owner.state; !includes(fresh.state, state); state = state.parent) this.#passedOver.add(state);
-  }
-
-  /** Without a key, a database that `open` did not start ends its run after a few seconds, and releases the lock. */
-  #hasYielded({ state, isGuarded, continuous }: Application): boolean {
-    if (state.number > 0 || isGuarded) return false;
-    if (continuous.stream === undefined) return true;
-    const heartbeat = `${continuous.stream.writer.run.name}/heartbeat.json`;
-    return this.#site.store.requests.some(({ method, key }) => method === 'PUT' && key.endsWith(heartbeat));
   }
 
   /** What the steps in restore-steps.ts work with. */

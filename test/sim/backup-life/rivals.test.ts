@@ -298,3 +298,27 @@ it('an empty database leaves the series to a new machine, and then reports that 
   expect(await settle(empty.db.get('a'))).toBe(1);
   expect(await next.close()).toBe(true);
 });
+
+it('an empty database keeps the series if its first write comes while it ends its run', async () => {
+  const site = newSite(1);
+  const { world, store, settle } = site;
+  let isEnding = false;
+  store.delayMs = ({ method, key }) => {
+    if (isEnding || method !== 'PUT' || !key.endsWith('heartbeat.json')) return 0;
+    isEnding = true;
+    return 900;
+  };
+  const owner = await new Machine(site, 'owner').boot();
+  owner.protect();
+  await until(site, () => isEnding);
+  await settle(owner.db.set('a', 1));
+  await world.runFor(5_000);
+  expect(store.requests.filter(({ method, key }) => method === 'DELETE' && key.endsWith('.owner/holder'))).toEqual([]);
+  expect(owner.continuous.stream).toBeDefined();
+  expect(await owner.close()).toBe(true);
+
+  const next = await new Machine(site, 'next').boot();
+  await settle(next.open());
+  expect(await settle(next.db.get('a'))).toBe(1);
+  expect(next.messages.join('\n')).not.toContain('warning');
+});
