@@ -326,7 +326,7 @@ export class Continuous {
     const stream = new Stream(job, cluster, run, monitor.lagMs, {
       ...options,
       skipsIdle: this.#skipsIdle,
-      yieldsIfBlank: options.isStartUp !== true,
+      yieldsIfBlank: () => options.isStartUp !== true && !this.#isStopping,
       record: () => monitor.report(),
       hasStandby: () => monitor.hasStandby,
       onGap,

@@ -20,7 +20,7 @@ export interface StreamOptions extends ScheduleOptions, Omit<WriterOptions, 'ser
   /** A scheduled backup is left out if nothing has changed. */
   readonly skipsIdle: boolean;
   /** Ends the run if the database stays without a key. */
-  readonly yieldsIfBlank: boolean;
+  readonly yieldsIfBlank: () => boolean;
   readonly hasStandby: () => boolean;
   readonly onGap: (why: string) => void;
   readonly onStored: () => void;
@@ -91,7 +91,7 @@ export class Stream {
       // An idle stream makes no other request that would reveal an outage.
       loops.push(this.#repeat(diskHeartbeatMs, target.lease.fence));
     }
-    if (this.#options.yieldsIfBlank) loops.push(this.#yieldIfBlank(end));
+    if (this.#options.yieldsIfBlank()) loops.push(this.#yieldIfBlank(end));
     await Promise.all(loops.map((loop) => loop.catch(end)));
   }
 
@@ -175,11 +175,12 @@ export class Stream {
 
   async #yieldIfBlank(end: (reason: unknown) => void): Promise<void> {
     await this.#job.target.sleep(blankMs);
-    if (!this.writer.isBlank || this.#job.target.signal.aborted) return;
+    if (!this.writer.isBlank || this.#job.target.signal.aborted || !this.#options.yieldsIfBlank()) return;
     await this.finish();
     // The first write may have come while the store was answering. The lock is then kept for the next run.
     await this.writer.catchUp();
-    end(this.writer.isBlank ? new StillBlank() : new RunEnded());
+    // Ending the run would abort the last heartbeat of a `close` that has begun meanwhile.
+    if (this.#options.yieldsIfBlank()) end(this.writer.isBlank ? new StillBlank() : new RunEnded());
   }
 
   #keepCopying(): Promise<void> {

@@ -16,7 +16,7 @@ export class Application extends Machine {
   writes: { state: State; atMs: number; version: number }[] = [];
   /**
    * An empty database that `open` did not start releases the lock, so the series cannot show its first write. This is
-   * set by such a write, until the next one or until `close` claims to have stored it.
+   * set by such a write, until the machine has a run or `close` claims to have stored it.
    */
   hasWrittenWithoutRun = false;
 

@@ -463,7 +463,10 @@ export class Life {
     assert.ok(!this.#drilled.has(this.#newest), 'a drill has taken the series');
     const owners = this.#up.filter(({ continuous, wasCutOff }) => continuous?.stream && !wasCutOff);
     assert.ok(owners.length <= 1, 'a live owner was displaced');
-    for (const machine of this.#up) if (machine.continuous?.stream) machine.successor = undefined;
+    for (const machine of this.#up.filter(({ continuous }) => continuous?.stream)) {
+      machine.successor = undefined;
+      machine.hasWrittenWithoutRun = false;
+    }
     for (const machine of this.#up) await this.#checkLag(machine);
   }
 

@@ -299,11 +299,11 @@ it('an empty database leaves the series to a new machine, and then reports that 
   expect(await next.close()).toBe(true);
 });
 
-it('an empty database keeps the series if its first write comes while it ends its run', async () => {
+/** The first write comes while the store delays the last heartbeat of an empty database's run. */
+async function writeAsRunEnds() {
   const site = newSite(1);
-  const { world, store, settle } = site;
   let isEnding = false;
-  store.delayMs = ({ method, key }) => {
+  site.store.delayMs = ({ method, key }) => {
     if (isEnding || method !== 'PUT' || !key.endsWith('heartbeat.json')) return 0;
     isEnding = true;
     return 900;
@@ -311,7 +311,20 @@ it('an empty database keeps the series if its first write comes while it ends it
   const owner = await new Machine(site, 'owner').boot();
   owner.protect();
   await until(site, () => isEnding);
-  await settle(owner.db.set('a', 1));
+  await site.settle(owner.db.set('a', 1));
+  return { site, owner };
+}
+
+it('a close is recorded although the run of an empty database was ending', async () => {
+  const { site, owner } = await writeAsRunEnds();
+  await site.settle(owner.continuous.flush(() => true));
+  const [, heartbeat] = [...site.store.disk.files].findLast(([path]) => path.endsWith('heartbeat.json'));
+  expect(JSON.parse(String(heartbeat))).toMatchObject({ isFinal: true, isClosed: true });
+});
+
+it('an empty database keeps the series if its first write comes while it ends its run', async () => {
+  const { site, owner } = await writeAsRunEnds();
+  const { world, store, settle } = site;
   await world.runFor(5_000);
   expect(store.requests.filter(({ method, key }) => method === 'DELETE' && key.endsWith('.owner/holder'))).toEqual([]);
   expect(owner.continuous.stream).toBeDefined();
