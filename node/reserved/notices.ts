@@ -23,6 +23,8 @@ export interface NoticesOptions {
 export class Notices {
   readonly #options: NoticesOptions;
   readonly #latest = new Map<Key, Notice>();
+  /** The peers that have got this node's list of versions in their latest session. */
+  readonly #hasList = new Set<string>();
   readonly #followers = new Map<Key, (notice: Notice) => void>();
   readonly #prefixFollowers: (readonly [prefix: Key, follower: (notice: Notice) => void])[] = [];
 
@@ -72,8 +74,9 @@ export class Notices {
   }
 
   peerUp(node: string): void {
-    const held = [...this.#latest.values()].flatMap(({ key, version }) => [key, version]);
-    if (held.length > 0) this.#options.outbox.send(node, [Tag.holding, held]);
+    this.#hasList.delete(node);
+    // Below feature level 2, no system key exists, and the peer may not know the message.
+    if (this.#latest.size > 0) this.#sendList(node);
   }
 
   /** Replies with the versions that are newer here. The peer sends its newer ones in reply to this node's own list. */
@@ -81,9 +84,7 @@ export class Notices {
     const versions = new Map(each<[Key, Version]>(held, 2));
     for (const notice of this.#latest.values())
       if (notice.version > (versions.get(notice.key) ?? 0)) this.#send(from, notice);
-    const isMissing = [...versions].some(([key, version]) => version > this.#versionOf(key));
-    // A node that knows no system key has not sent its list.
-    if (isMissing && this.#latest.size === 0) this.#options.outbox.send(from, [Tag.holding, []]);
+    if (!this.#hasList.has(from)) this.#sendList(from);
   }
 
   onNotice(_from: string, [, key, version, value]: NoticeMessage): void {
@@ -92,6 +93,12 @@ export class Notices {
 
   #versionOf(key: Key): Version {
     return this.#latest.get(key)?.version ?? 0;
+  }
+
+  #sendList(node: string): void {
+    this.#hasList.add(node);
+    const held = [...this.#latest.values()].flatMap(({ key, version }) => [key, version]);
+    this.#options.outbox.send(node, [Tag.holding, held]);
   }
 
   #send(node: string, { key, version, value }: Notice): void {

@@ -41,5 +41,6 @@ export const regressions: readonly Regression[] = [
   { seed: 262376394, story: 'A batch filled the key filter of a node without a head cache, and then read its cold rows in one turn.' },
   { seed: 735826540, story: 'After a lost disk, three replicas waited for a sync source that had been replaced before it was in sync.' },
   { seed: 704934142, story: 'The liveness check kept its limit for one replica after an operator had raised the number to five.' },
+  { seed: 270214730, story: 'A node with an empty disk learned one system key before its peers’ lists, and never asked for the others.' },
   { seed: 929061678, workload: 'sagas', story: 'A worker kept repeating searches that outlasted the history.' },
 ];

@@ -88,6 +88,16 @@ it('connecting nodes exchange their newer versions, even if one has none yet', (
   for (const id of ['n1', 'n2', 'n3']) expect([stage.known(id), stage.known(id, view)]).toEqual(['7 c', '6 v']);
 });
 
+it('an empty node gets every key, although it learns one between connecting and the peer’s list', () => {
+  stage.cut.add('n3');
+  stage.nodes.get('n1')?.learn(line, 5, bytes('a'));
+  stage.cut.delete('n3');
+  stage.nodes.get('n3')?.peerUp('n1');
+  stage.nodes.get('n3')?.learn(reservedKey('access'), 4, bytes('users'));
+  stage.nodes.get('n1')?.peerUp('n3');
+  expect(stage.known('n3')).toBe('5 a');
+});
+
 it('nodes without any versions send nothing', () => {
   stage.meet('n1', 'n2');
   expect(stage.said).toBe(0);
