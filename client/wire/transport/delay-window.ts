@@ -11,7 +11,7 @@
  * which no narrower window would shorten. It raises the target until a request is quicker.
  *
  * Growth takes round trips, which calls cannot afford on long links or slow disks. So until a window meets congestion, it
- * also admits what its usual rate, or an ordinary link or disk, carries during the latency.
+ * also admits what its usual rate, the node's journal, or an ordinary link or disk carries during the latency.
  */
 import { knobs } from '../knobs.ts';
 
@@ -71,6 +71,8 @@ export class DelayWindow {
   #usualCost = 0;
   #slackMs = 0;
   #congestedAtMs = Number.NEGATIVE_INFINITY;
+  /** The longest delay of that congestion, without the acceptable queueing. */
+  #congestedDelayMs = 0;
   #fullAtMs = Number.NEGATIVE_INFINITY;
   #nowMs = 0;
   #delayMs = 0;
@@ -124,7 +126,9 @@ export class DelayWindow {
 
   /** Whether the load has recently caused more than the target delay. */
   get isCongested(): boolean {
-    return this.#nowMs - this.#congestedAtMs < wideStart.restMs;
+    // A slower disk is measured only after its first slow commits. If its latency explains their delay, the load did not cause it.
+    const explainedMs = tuning.latencyFactor * this.flushMs;
+    return this.#nowMs - this.#congestedAtMs < wideStart.restMs && this.#congestedDelayMs > explainedMs;
   }
 
   get #isCalm(): boolean {
@@ -152,8 +156,12 @@ export class DelayWindow {
     const worstPerMs = Math.max(wideStart.worstBytesPerMs, wideStart.worstShare * this.#servedPerMs);
     if (this.isLoadUsual && load <= Math.min(windowBounds.max, leftMs * worstPerMs)) return true;
     const latencyMs = this.#atLeastUsual(this.isShared ? 0 : this.#latencyMs);
-    const wideLimit = wideStart.perDistanceMs * this.distanceMs + wideStart.perLatencyMs * latencyMs;
+    const ordinaryLimit = wideStart.perDistanceMs * this.distanceMs + wideStart.perLatencyMs * latencyMs;
     // A node that takes over from a dead one gets all of its load at once, but has already carried that load as a replica.
+    const wideLimit = Math.max(
+      ordinaryLimit,
+      this.isShared ? 0 : wideStart.usualFactor * this.carriedPerMs * this.targetMs,
+    );
     const widePerMs = this.carriedPerMs + wideStart.worstBytesPerMs;
     const isWide = !this.isCongested && load <= Math.min(wideStart.bytesMax, wideLimit, leftMs * widePerMs);
     if (isWide) this.#limit = Math.max(this.#limit, load);
@@ -227,7 +235,10 @@ export class DelayWindow {
 
   #adjust({ cost, load }: Slot, delayMs: number): void {
     const { targetMs } = this;
-    if (delayMs > targetMs && load > windowBounds.min) this.#congestedAtMs = this.#nowMs;
+    if (delayMs > targetMs && load > windowBounds.min) {
+      this.#congestedDelayMs = Math.max(delayMs - this.queueMs, this.isCongested ? this.#congestedDelayMs : 0);
+      this.#congestedAtMs = this.#nowMs;
+    }
     // A limit that is not used is not tested either.
     if (delayMs <= targetMs && this.#limit > 3 * this.#gain * load) return;
     const share = Math.min(1, cost / this.#limit);

@@ -44,3 +44,12 @@ it.each([
   expect(quantileMs(calls, 0.99)).toBeLessThan(1_500);
   expect(calls.filter(({ error }) => error !== undefined)).toEqual([]);
 });
+
+it('a steady load goes on if the disk of a node slows down just after it has taken over', async () => {
+  const flush = { ...steady(30), jitterMs: 60 };
+  const death = { node: 'n1', atMs: 2_438 };
+  const step = { part: 'disks', nodes: ['n2'], extraMs: 250, atMs: 2_936, forMs: 4_000 };
+  const transfers = { ...load, kinds: ['transfer'], valueBytes: 20_000, forMs: 7_000, timeoutMs: 3_000 };
+  const { calls } = await runUnder({ ...cluster, ...transfers, seed: 7, flush, step, death }, checkout);
+  expect(calls.filter(({ error }) => error !== undefined)).toEqual([]);
+});
