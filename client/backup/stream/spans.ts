@@ -102,7 +102,8 @@ async function spansOfBranch(
   const spans: Span[] = [];
   if (isExpired && first === undefined) return spans;
   // A writer stores the start of its run after the first backup, and before anything else. It may also die in between.
-  const isUnstarted = start === null && first !== undefined && tail.idleUntil === begin;
+  const isUnstarted =
+    start === null && first !== undefined && tail.idleUntil === begin && (await files.last()) === null;
   if (isRun && !isUnstarted && (start === null || (first?.instant !== begin.instant && !isExpired))) {
     const what =
       start === null

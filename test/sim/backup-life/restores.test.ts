@@ -4,6 +4,7 @@ import { markOf } from '../../../client/backup/load/close.ts';
 import { writeMark } from '../../../client/backup/load/marks.ts';
 import { NodeCalls } from '../../../client/backup/node-calls.ts';
 import { restoreFrom } from '../../../client/backup/restore/cluster.ts';
+import { backUp } from '../../../client/backup/run.ts';
 import { spansOf } from '../../../client/backup/stream/spans.ts';
 import { queue } from '../../../client/jobs/queue/queue.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
@@ -323,6 +324,21 @@ it('a restored database that died while it created the folder of its first run i
   for (const path of files.keys()) if (path === start || path.includes('.owner/')) files.delete(path);
   files.set(start.replace(/run$/, '.temporary'), Buffer.alloc(0));
   await expect(settle((await fresh.boot()).open(cheap))).resolves.toBeUndefined();
+});
+
+it('a lost start of a run is reported, although a backup follows the run’s last change', async () => {
+  const { store, owner, settle } = await production();
+  await owner.close();
+  await settle((await owner.boot()).open(cheap));
+  await settle(owner.db.set('c', 1));
+  await settle(owner.db.flushBackup());
+  await settle(backUp(owner.job, { ...cheap, keep: 5 }));
+  owner.host.crash();
+  const { files } = store.disk;
+  const start = [...files.keys()].findLast((path) => path.endsWith('start/run'));
+  for (const path of files.keys()) if (path === start || path.includes('.owner/')) files.delete(path);
+  const faults = (await spansOf(store.series)).flatMap(({ fault }) => fault ?? []);
+  expect(faults).toEqual([expect.stringContaining('start/run is missing')]);
 });
 
 it('a listing that overtakes the first file of a run reports no gap', async () => {
