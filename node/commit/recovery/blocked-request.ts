@@ -5,8 +5,8 @@ import type { Views } from '../../membership/topology.ts';
 import { protocols } from '../protocols/registry.ts';
 import type { RecoveryAttempt, RecoveryRequest } from './recovery-attempt.ts';
 
-export function blockedNames({ blockedSinceMs, protocol, partitions }: RecoveryAttempt): { blocked?: number[] } {
-  return blockedSinceMs === null || protocol === null ? {} : { blocked: [protocols.indexOf(protocol), ...partitions] };
+export function blockedNames({ protocol, partitions }: RecoveryAttempt): { blocked?: number[] } {
+  return protocol === null ? {} : { blocked: [protocols.indexOf(protocol), ...partitions] };
 }
 
 /** Null without a valid extension, or if this node lacks the transaction's view. */

@@ -31,6 +31,7 @@ import {
   Tag, Vote, type Accepted, type Batched, type Decide, type Finished, type Forgot, type Promised, type Recover, type Rejected,
 } from '../../../client/wire/messages/messages.ts';
 import { ABORT, formatTxnId, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
+import type { MemberHealth } from '../../membership/health.ts';
 import type { Outbox } from '../../membership/outbox.ts';
 import { membersOf, type Group, type Views } from '../../membership/topology.ts';
 import { invariant } from '../../invariant.ts';
@@ -63,6 +64,7 @@ export interface RecoveryOptions {
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
   readonly timeouts?: Timeouts;
+  readonly health?: Pick<MemberHealth, 'observedFaultOf'>;
   readonly levels?: Level;
   readonly incarnation?: number;
   /** Called before an outcome is sent to the replicas. */
@@ -171,7 +173,7 @@ export class Recovery {
     if (request === null) return;
     const trial = newAttempt({ protocol: protocols[request.protocolNumber] as CommitProtocol, ...request }, nowMs());
     chooseMembers(trial, topology, request.partitions);
-    if (from === topology.self || this.#waitsFor(trial).length > 0) return;
+    if (from === topology.self || this.#needsHelp(trial)) return;
     if (!this.isActive(request.id)) this.start(request, 'another node is blocked');
     this.#attempts.get(formatTxnId(request.id))?.blockedNodes.add(from);
   }
@@ -314,8 +316,13 @@ export class Recovery {
     return waitsFor.length > 0;
   }
 
-  #waitsFor({ scope, essential, witnessing, accepting, forgotBy }: RecoveryAttempt): string[] {
-    const isUp = (member: string): boolean => this.#options.outbox.isUp(member) && !forgotBy.has(member);
+  /** A member with a failed disk stays connected, but promises nothing. Another node may reach enough sound members. */
+  #needsHelp(attempt: RecoveryAttempt): boolean {
+    return this.#waitsFor(attempt, (member) => this.#options.health?.observedFaultOf(member) !== 'failed-disk').length > 0;
+  }
+
+  #waitsFor({ scope, essential, witnessing, accepting, forgotBy }: RecoveryAttempt, counts = (_: string): boolean => true): string[] {
+    const isUp = (member: string): boolean => this.#options.outbox.isUp(member) && !forgotBy.has(member) && counts(member);
     const short = [...scope === 'everywhere' ? essential : witnessing, ...accepting].filter((group) => !isQuorum([group], isUp));
     return membersOf(short).filter((member) => !isUp(member));
   }
@@ -432,7 +439,9 @@ export class Recovery {
   #askMember(attempt: RecoveryAttempt, member: string): void {
     const { id: { node, incarnation, number }, round, epoch } = attempt;
     const recover: Recover = [Tag.recover, node, incarnation, number, round, this.#options.topology.self, epoch];
-    this.#options.outbox.send(member, this.#hasBody(attempt) ? addNames(recover, { hasBody: true, ...blockedNames(attempt) }) : recover);
+    const asksForHelp = attempt.blockedSinceMs !== null || (attempt.rounds > 1 && this.#needsHelp(attempt));
+    const request = asksForHelp ? blockedNames(attempt) : {};
+    this.#options.outbox.send(member, this.#hasBody(attempt) ? addNames(recover, { hasBody: true, ...request }) : recover);
   }
 
   /** This node has the body as a replica or as the coordinator, and sends it to replicas that ask for it. */
