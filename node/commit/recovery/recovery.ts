@@ -173,7 +173,7 @@ export class Recovery {
     if (request === null) return;
     const trial = newAttempt({ protocol: protocols[request.protocolNumber] as CommitProtocol, ...request }, nowMs());
     chooseMembers(trial, topology, request.partitions);
-    if (from === topology.self || this.#needsHelp(trial)) return;
+    if (from === topology.self || this.#waitsFor(trial).length > 0) return;
     if (!this.isActive(request.id)) this.start(request, 'another node is blocked');
     this.#attempts.get(formatTxnId(request.id))?.blockedNodes.add(from);
   }
@@ -316,13 +316,13 @@ export class Recovery {
     return waitsFor.length > 0;
   }
 
-  /** A member with a failed disk stays connected, but promises nothing. Another node may reach enough sound members. */
+  /** A member with a failed disk stays connected, but may promise nothing. Another node may reach enough sound members. */
   #needsHelp(attempt: RecoveryAttempt): boolean {
-    return this.#waitsFor(attempt, (member) => this.#options.health?.observedFaultOf(member) !== 'failed-disk').length > 0;
+    return this.#waitsFor(attempt, (member) => this.#options.health?.observedFaultOf(member) === 'failed-disk').length > 0;
   }
 
-  #waitsFor({ scope, essential, witnessing, accepting, forgotBy }: RecoveryAttempt, counts = (_: string): boolean => true): string[] {
-    const isUp = (member: string): boolean => this.#options.outbox.isUp(member) && !forgotBy.has(member) && counts(member);
+  #waitsFor({ scope, essential, witnessing, accepting, forgotBy }: RecoveryAttempt, isSilent?: (member: string) => boolean): string[] {
+    const isUp = (member: string): boolean => this.#options.outbox.isUp(member) && !forgotBy.has(member) && isSilent?.(member) !== true;
     const short = [...scope === 'everywhere' ? essential : witnessing, ...accepting].filter((group) => !isQuorum([group], isUp));
     return membersOf(short).filter((member) => !isUp(member));
   }

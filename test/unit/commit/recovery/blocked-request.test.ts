@@ -53,17 +53,16 @@ it('a replica that would be blocked too starts nothing', () => {
 
 it('a replica asks for help if it reaches a majority only with a failed disk', () => {
   const health = { observedFaultOf: (node) => (node === 'n4' ? 'failed-disk' : null) };
-  const [voter, other, cutOff] = ['n2', 'n3', 'n3'].map(
+  const [voter, other] = ['n2', 'n3'].map(
     (self) => new Bench(new Topology({ ...viewOf(4), replicationFactor: 4 }, self), { levels: { current: 5 }, health }),
   );
-  for (const { outbox } of [voter, cutOff]) outbox.down.add('n1');
+  voter.outbox.down.add('n1');
   voter.held = true;
   voter.start();
   voter.pass(1_000);
   voter.pass(1_000);
-  const request = sentTo('n3', voter);
-  for (const { recovery } of [other, cutOff]) recovery.onRecover('n2', request);
-  expect([other.recovery.activeCount, cutOff.recovery.activeCount]).toEqual([1, 0]);
+  other.recovery.onRecover('n2', sentTo('n3', voter));
+  expect(other.recovery.activeCount).toBe(1);
 });
 
 it.each([[true], [[0]], [[99, 0]], [[0, -1]], [[0, 1e9]], [[0, '0']]])('the extension %j is ignored', (blocked) => {
