@@ -73,6 +73,8 @@ interface History {
   /** As it was when the last session ended. A member that is back within its grace period continues from there. */
   badBeforeAbsence: BadPeriod;
   provenMs: number;
+  /** When the member last passed a probation, and for which of its evacuations. */
+  passed: { readonly atMs: number; readonly since: number | undefined } | null;
   restartDebtMs: number;
   warmUpLeftMs: number;
   grace: { readonly ms: number; usedMs: number };
@@ -115,7 +117,7 @@ export class Absences {
 
   /** Call several times a second. */
   look(): void {
-    const { topology, peers, health, maintenance } = this.#options;
+    const { topology, peers, health, maintenance, nowMs } = this.#options;
     let reached = 0;
     for (const id of topology.serving) if (peers.isUp(id)) reached++;
     // One broken link to a member that the others reach is no outage of the network.
@@ -127,9 +129,13 @@ export class Absences {
     if (2 * reached === topology.serving.length && topology.out.some(couldReturn)) reached++;
     this.#isCutOff = 2 * reached <= topology.serving.length;
     this.#symptoms.keepOnly(topology.serving);
-    for (const member of topology.full?.members ?? [])
-      if (member.out !== undefined && this.backInMs(member) === 0)
-        Object.assign(this.#historyOf(member.id), { bad: none, delayed: none });
+    for (const member of topology.full?.members ?? []) {
+      if (member.out === undefined) continue;
+      const history = this.#historyOf(member.id);
+      if (this.backInMs(member) === 0) Object.assign(history, { bad: none, delayed: none });
+      if (!health.isHealthy(member.id)) history.passed = null;
+      else if (this.#passes(member)) history.passed = { atMs: nowMs(), since: member.healed?.since };
+    }
   }
 
   /** This node reaches no majority, so it cannot tell what the others are doing. */
@@ -151,8 +157,25 @@ export class Absences {
       suspended: idsOf(
         ({ id, out: phase }) => phase === 'evacuating' && (replaceAfterMs === 0 || maintenance.remainingMs(id) > 0),
       ),
-      back: idsOf((member) => health.observedFaultOf(member.id) === null && this.backInMs(member) === 0),
+      back: idsOf((member) => this.isBack(member)),
     };
+  }
+
+  /**
+   * A return needs the verdicts of all nodes, and on a jittery network one of them nearly always sees a delay. So a passed
+   * probation outlasts delays for a while, until most nodes find the member unhealthy.
+   */
+  isBack(member: FullMember): boolean {
+    const { health, maintenance, nowMs } = this.#options;
+    const { passed } = this.#historyOf(member.id);
+    if (this.#passes(member)) return true;
+    if (passed === null || passed.since !== member.healed?.since || maintenance.remainingMs(member.id) > 0)
+      return false;
+    return nowMs() - passed.atMs < probation.firstMsMax && !isOutage(health.observedFaultOf(member.id));
+  }
+
+  #passes(member: FullMember): boolean {
+    return this.#options.health.observedFaultOf(member.id) === null && this.backInMs(member) === 0;
   }
 
   /** The time until a member that stays unhealthy counts as lost; infinite if self-healing is off. */
@@ -228,6 +251,7 @@ export class Absences {
         delayed: none,
         badBeforeAbsence: none,
         provenMs: 0,
+        passed: null,
         restartDebtMs: 0,
         warmUpLeftMs: 0,
         grace: { ms: graceMs.unmet, usedMs: 0 },

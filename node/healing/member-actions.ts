@@ -132,7 +132,7 @@ export class MemberActions {
   #pendingReturn(member: FullMember, situation: Situation | null, obstacle: string | undefined): State {
     const { topology, absences, maintenance } = this.#options;
     const { id } = member;
-    const remainingMs = absences.backInMs(member);
+    const remainingMs = absences.isBack(member) ? 0 : absences.backInMs(member);
     if (maintenance.remainingMs(id) > 0) return { state: 'waiting', remainingMs, obstacle: 'it is in maintenance' };
     if (obstacle !== undefined) return blocked(obstacle);
     if (remainingMs > 0) return { state: 'waiting', remainingMs, obstacle: 'it must first stay healthy' };

@@ -43,5 +43,6 @@ export const regressions: readonly Regression[] = [
   { seed: 704934142, story: 'The liveness check kept its limit for one replica after an operator had raised the number to five.' },
   { seed: 270214730, story: 'A node with an empty disk learned one system key before its peers’ lists, and never asked for the others.' },
   { seed: 579730604, story: 'A replica with a broken link counted on a failed disk for its recovery, and asked no other node for help.' },
+  { seed: 789728493, story: 'On a jittery network, the nodes never all found an evacuated member healthy at the same moment.' },
   { seed: 929061678, workload: 'sagas', story: 'A worker kept repeating searches that outlasted the history.' },
 ];

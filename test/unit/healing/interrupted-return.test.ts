@@ -9,7 +9,7 @@ it('reports the end of a return although the member was unhealthy for a moment',
     let isLate = false;
     const actions = new MemberActions({
       health: { isHealthy: (id) => id !== 'n2' || !isLate, faultOf: () => null },
-      absences: { backInMs: () => 1, lostInMs: () => 1, isCutOff: true },
+      absences: { isBack: () => false, backInMs: () => 1, lostInMs: () => 1, isCutOff: true },
       maintenance: { remainingMs: () => 0 },
       wallMs: () => 0,
       nowMs: () => 0,

@@ -34,3 +34,58 @@ it.each([
     expect(nowMs).toBe(each.undoneAtMs);
   }),
 );
+
+function afterProbation() {
+  const member = { id: 'n4', out: 'released' };
+  const scene = { nowMs: 0, fault: null, isHealthy: true, maintenanceMs: 0, member };
+  const health = {
+    observedFaultOf: (id) => (id === 'n4' ? scene.fault : null),
+    isHealthy: () => scene.isHealthy,
+    isOwnFault: (_, fault) => fault !== null,
+    flushMsOf: () => 0,
+    onJudged: null,
+  };
+  const absences = new Absences({
+    health,
+    topology: { serving: ['n1', 'n2', 'n3'], out: ['n4'], full: { members: [member] } },
+    peers: { isUp: () => true },
+    maintenance: { remainingMs: () => scene.maintenanceMs, changedAt: () => 0 },
+    replaceAfterMs: 1_000,
+    nowMs: () => scene.nowMs,
+  });
+  absences.look();
+  health.onJudged('n4', 1_000, null);
+  absences.look();
+  scene.fault = 'late';
+  health.onJudged('n4', 1_000, 'late');
+  return { scene, absences };
+}
+
+it.each([
+  { change: { nowMs: 59_000 }, back: ['n4'] },
+  { change: { nowMs: 60_000 }, back: [] },
+  { change: { fault: 'unreachable' }, back: [] },
+  { change: { isHealthy: false }, back: [] },
+  { change: { maintenanceMs: 1 }, back: [] },
+])('after a passed probation, a delay and $change, the members that are back are $back', ({ change, back }) => {
+  const { scene, absences } = afterProbation();
+  Object.assign(scene, change);
+  absences.look();
+  expect(absences.verdicts.back).toEqual(back);
+});
+
+it('a passed probation does not count for the next evacuation', () => {
+  const { scene, absences } = afterProbation();
+  scene.member.healed = { since: 5, evacuations: 2 };
+  absences.look();
+  expect(absences.verdicts.back).toEqual([]);
+});
+
+it('a member that most nodes have found unhealthy must pass its probation again', () => {
+  const { scene, absences } = afterProbation();
+  for (const isHealthy of [false, true]) {
+    scene.isHealthy = isHealthy;
+    absences.look();
+  }
+  expect(absences.verdicts.back).toEqual([]);
+});
