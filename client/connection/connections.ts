@@ -11,7 +11,7 @@ import { MemberLink } from './member-link.ts';
 import type { Settings } from '../options.ts';
 import { Peer } from './peer.ts';
 import type { Environment } from '../wire/environment.ts';
-import { fieldsOf } from '../wire/messages/fields.ts';
+import { fieldsOf, namesOf } from '../wire/messages/fields.ts';
 import { Link, linkDefaults, type LinkOptions } from '../wire/transport/link.ts';
 import { Tag, type Gather, type Hello, type Lead, type Refuse, type Welcome } from '../wire/messages/messages.ts';
 import { Placement } from '../wire/placement/placement.ts';
@@ -58,6 +58,7 @@ export class Connections {
   readonly #choice = new ClusterChoice();
   /** True if the view belongs to a cluster that this handle has left. The next view replaces it, whatever its epoch. */
   #isViewForeign = false;
+  #level = 0;
   #seeking = false;
   #usedAtMs = Number.NEGATIVE_INFINITY;
   /** A temporary session, opened only to get the view in its welcome message. */
@@ -116,6 +117,11 @@ export class Connections {
 
   get clusterIdentity(): string | null {
     return this.#choice.chosen;
+  }
+
+  /** The highest feature level that a node has reported for this cluster. */
+  get level(): number {
+    return this.#level;
   }
 
   addressOf(id: string): string | undefined {
@@ -189,6 +195,7 @@ export class Connections {
             up: (_link, session) => this.#up(entry, session),
             received: (session, message) => {
               if (message[0] === Tag.view) return this.#follow(entry, session, fieldsOf(message).view);
+              if (message[0] === Tag.raised) return this.#learnLevel(fieldsOf(message).level);
               if (message[0] === Tag.lead || message[0] === Tag.gather) this.#handlers.advised(message);
               if (message[0] !== Tag.lead) entry.peer?.received(message);
             },
@@ -222,6 +229,7 @@ export class Connections {
 
   #leaveFormerCluster(): void {
     this.#isViewForeign = true;
+    this.#level = 0;
     this.#handlers.disconnected();
     for (const { link } of [...this.#links]) {
       if (this.#choice.isOfOtherCluster(link.url)) link.session?.abort('it belongs to another cluster than most nodes');
@@ -231,6 +239,7 @@ export class Connections {
 
   #up(entry: MemberLink, session: Session): void {
     entry.failure = null;
+    this.#learnLevel(namesOf(session.welcome)['clusterLevel']);
     entry.view = this.#learn(fieldsOf(session.welcome).nodeId, fieldsOf(session.welcome).view);
     if (this.#links.has(entry)) this.#claim(entry, session);
     if (!this.#links.has(entry)) return; // The node has left, or another link already reaches it.
@@ -264,6 +273,10 @@ export class Connections {
     const before = this.#placement;
     entry.view = this.#learn(fieldsOf(session.welcome).nodeId, reported);
     if (this.#placement !== before) for (const { link } of this.#links) link.hurry();
+  }
+
+  #learnLevel(reported: unknown): void {
+    if (typeof reported === 'number' && reported > this.#level) this.#level = reported;
   }
 
   /** Adopts a reported view if it is newer than ours. Its addresses are recorded in any case. */

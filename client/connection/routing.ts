@@ -241,6 +241,14 @@ export class Router {
     });
   }
 
+  /**
+   * The cluster's feature level, as far as nodes have reported it. Nodes below level 7 report none, which counts as 0. A node reports a
+   * rise before any response that depends on it, so a new cluster's level is known from its first successful response on.
+   */
+  get level(): number {
+    return this.#connections.level;
+  }
+
   /** Whether the program of a connected member lacks this feature level. */
   hasMemberBelow(level: number): boolean {
     return this.view.members.some(({ id }) => (this.#connections.peers.get(id)?.session?.peer.level ?? Infinity) < level);

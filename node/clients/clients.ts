@@ -3,8 +3,8 @@
  * priority. Connected clients stay connected; new ones beyond the limit are refused with a reason and retry, here or on
  * another node.
  */
-import { fieldsOf } from '../../client/wire/messages/fields.ts';
-import type { Hello, Refuse } from '../../client/wire/messages/messages.ts';
+import { fieldsOf, namesOf } from '../../client/wire/messages/fields.ts';
+import { Tag, type Hello, type Refuse } from '../../client/wire/messages/messages.ts';
 import { refusal, type Session } from '../../client/wire/transport/session.ts';
 import type { Log } from '../runtime/runtime.ts';
 import type { Caller } from './caller.ts';
@@ -28,6 +28,8 @@ export class Clients {
   readonly #log: Log;
   /** Clients refused since the limit was last reached. */
   #refused = 0;
+  /** The level to which the cluster has risen since this node started; 0 if it has not. */
+  #raisedTo = 0;
 
   /** A node may briefly have two connections: it can reconnect before the loss of the old one is noticed. */
   constructor({ connectionsMax, peers, log }: ClientsOptions) {
@@ -66,6 +68,18 @@ export class Clients {
 
   opened(session: Session, caller: Caller): void {
     this.#callers.set(session, caller);
+    this.#reportLevel(session);
+  }
+
+  raised(level: number): void {
+    this.#raisedTo = level;
+    for (const session of this.#callers.keys()) this.#reportLevel(session);
+  }
+
+  /** Only for a client whose welcome has reported a level. That may be from before its login. */
+  #reportLevel(session: Session): void {
+    const { clusterLevel } = namesOf(session.welcome);
+    if (typeof clusterLevel === 'number' && clusterLevel < this.#raisedTo) session.send([Tag.raised, this.#raisedTo]);
   }
 
   callerOf(session: Session): Caller | undefined {

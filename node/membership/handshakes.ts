@@ -8,6 +8,7 @@
  */
 import { addNames, fieldsOf, namesOf } from '../../client/wire/messages/fields.ts';
 import { whyRemoved } from '../../client/wire/placement/full-view.ts';
+import { levelOfLevelReports } from '../../client/wire/release.ts';
 import { namesInHello, withNames } from '../../client/wire/transport/handshake-codec.ts';
 import { Tag, type Hello, type Refuse, type Welcome } from '../../client/wire/messages/messages.ts';
 import { refusal } from '../../client/wire/transport/session.ts';
@@ -79,7 +80,7 @@ export class Handshakes {
 
   /** Accepts a client, or the newest incarnation of a member of this cluster. */
   judgeHello(hello: Hello): Welcome | Refuse {
-    const { protocolVersion, clusterId, nodeId, expectedNodeId } = fieldsOf(hello);
+    const { protocolVersion, clusterId, nodeId, expectedNodeId, level } = fieldsOf(hello);
     const {
       topology: { self },
       identity,
@@ -119,7 +120,9 @@ export class Handshakes {
       levels.known,
     ];
     const { announced: clusterIdentity } = placement.clusterIdentity;
-    return protocolVersion === 1 || clusterIdentity === undefined ? welcome : addNames(welcome, { clusterIdentity });
+    const named =
+      protocolVersion === 1 || clusterIdentity === undefined ? welcome : addNames(welcome, { clusterIdentity });
+    return nodeId === null && level >= levelOfLevelReports ? addNames(named, { clusterLevel: levels.current }) : named;
   }
 
   judgeWelcome(expected: string, welcome: Welcome): Refuse | null {

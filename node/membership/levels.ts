@@ -21,6 +21,7 @@ export interface LevelsOptions {
   readonly format: Pick<DirectoryFormat, 'level' | 'raise'>;
   /** How long all members must have supported a level before the cluster uses it. */
   readonly settleMs: number;
+  readonly clients: { raised(level: number): void };
   readonly nowMs: () => number;
   readonly log: { info(details: object, event: string): void };
 }
@@ -176,7 +177,7 @@ export class Levels {
   }
 
   #raise(level: number, done: () => void = () => {}): void {
-    const { format, log } = this.#options;
+    const { format, clients, log } = this.#options;
     this.#waiting.push({ level, done });
     if (level <= this.#begun) return;
     this.#begun = level;
@@ -185,6 +186,7 @@ export class Levels {
       this.#pausedSinceMs = null;
       this.#consider();
       this.#listener?.raised(level);
+      clients.raised(level);
       const waiting = this.#waiting;
       this.#waiting = waiting.filter((each) => each.level > level);
       for (const each of waiting) if (each.level <= level) each.done();

@@ -65,7 +65,7 @@ export class SimRefills implements Rule {
     const { level } = runtime.release ?? releases.present;
     // As on a real disk, a finding does not apply to a version that must refuse the directory.
     if (level < factsOn(this.#cluster.world.host(id).disk).level) machine.damage = null;
-    if (level < releases.present.level) return start();
+    if (level < releases.sixth.level) return start();
     const disk = this.#diskOf(id, machine, runtime);
     runtime.refill = machine.refill = new Refill({
       id,

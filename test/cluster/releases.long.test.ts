@@ -158,21 +158,21 @@ describe('dtp upgrade', () => {
     const { cluster } = await up(made);
     const status = await cluster.dtp('status');
     expect(status.stdout).toMatch(
-      /^The cluster is at level 1, and could be at level 6: the level rises automatically in 2[34] h/m,
+      /^The cluster is at level 1, and could be at level 7: the level rises automatically in 2[34] h/m,
     );
     const [open] = lines((await cluster.dtp('upgrade', '--json')).stdout);
-    const nodes = config.nodes.map(({ id }) => ({ id, version: '0.7.0', level: 6 }));
-    expect(open).toEqual({ nodes, level: 1, levelMax: 6, heldBackBy: [], risesInMs: expect.any(Number) as number });
+    const nodes = config.nodes.map(({ id }) => ({ id, version: '0.8.0', level: 7 }));
+    expect(open).toEqual({ nodes, level: 1, levelMax: 7, heldBackBy: [], risesInMs: expect.any(Number) as number });
 
     const finished = await cluster.dtp('upgrade', '--finish');
     expect(finished).toMatchObject({ code: 0, stderr: '' });
-    expect(finished.stdout).toContain('The cluster is at level 6');
+    expect(finished.stdout).toContain('The cluster is at level 7');
     await eventually(
       'all nodes have the new level',
       async () => !(await cluster.dtp('status')).stdout.includes('level 1'),
     );
     const [closed] = lines((await cluster.dtp('upgrade', '--json')).stdout);
-    expect(closed).toEqual({ nodes, level: 6, levelMax: 6, heldBackBy: [], risesInMs: null });
+    expect(closed).toEqual({ nodes, level: 7, levelMax: 7, heldBackBy: [], risesInMs: null });
   });
 
   it('names a node that is missing', async () => {

@@ -82,7 +82,7 @@ it.each([
     await replace('n4', 'present');
     await replace('n5', 'present', 'kill');
     await replace('n2', 'present');
-    expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 6 });
+    expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 7 });
     await reached('the level has risen');
     await (await Machine.joining(cluster, 'n6', cluster.node('n3'))).start();
     await untilInPlace(db, ['n1', 'n2', 'n3', 'n4', 'n5', 'n6'], 3);

@@ -38,5 +38,5 @@ it(`a node of ${firstRelease} holds the upgrade back, and must be restarted manu
   await third.start();
   await untilWhole(db);
   expect((await cluster.dtp('upgrade')).stdout).toContain('the level rises automatically in 2');
-  expect(await db.finishUpgrade()).toMatchObject({ level: 6, heldBackBy: [] });
+  expect(await db.finishUpgrade()).toMatchObject({ level: 7, heldBackBy: [] });
 });

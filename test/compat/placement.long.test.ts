@@ -115,7 +115,7 @@ it('a cluster of the first release keeps its ring when it is upgraded, and nodes
     await cluster.node(id).start();
     await untilWhole(db);
   }
-  expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 6 });
+  expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 7 });
   await wipe(cluster, 'n2', db);
   await restore(cluster, 'n3', db);
   await untilWhole(oldDb);

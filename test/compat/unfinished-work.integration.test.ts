@@ -148,6 +148,6 @@ it.each(commits)('a member that %s evacuated gets its share back after the upgra
   await untilWhole(db);
   await db.maintenance({ nodes, forMs: 0 });
   await untilView(db, 'n2 is back', ({ members, change }) => members[1].out === undefined && change === null);
-  expect(await db.finishUpgrade()).toMatchObject({ level: 6 });
+  expect(await db.finishUpgrade()).toMatchObject({ level: 7 });
   expect(await db.count(['row'])).toBe(50);
 });

@@ -86,14 +86,14 @@ it('a rolling upgrade is rolled back, repeated and finished, and no call fails',
   await upgrade.exchange(['n3'], spawnPresent, 'kill');
   expect(JSON.parse((await cluster.dtp('upgrade', '--json')).stdout)).toMatchObject({
     level: 1,
-    levelMax: 6,
+    levelMax: 7,
     heldBackBy: [],
   });
   await upgrade.exchange(['n3', 'n1', 'n2'], spawnOld);
   await upgrade.exchange(['n2', 'n3'], spawnPresent);
   expect(JSON.parse((await cluster.dtp('upgrade', '--json')).stdout)).toMatchObject({ level: 1, heldBackBy: ['n1'] });
   await upgrade.exchange(['n1'], spawnPresent, 'kill');
-  expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 6 });
+  expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 7 });
   await upgrade.exchange(['n1'], spawnPresent);
 
   for (const [name, work] of Object.entries(loads)) {
@@ -134,7 +134,7 @@ it('a node that was down when the level rose, and returns with the old release, 
   await away.start();
   await untilWhole(db);
   await away.stop();
-  expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 6 });
+  expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 7 });
 
   away.spawn = spawnOld;
   await away.start();

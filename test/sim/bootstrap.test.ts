@@ -115,7 +115,7 @@ describe('a bootstrap', () => {
     stage.start('n4');
     await stage.world.until(() => stage.ids.some((id) => stage.statusOf(id)?.['founded'] === true), 10_000);
     const [first] = stage.ids.filter((id) => stage.statusOf(id)?.['founded'] === true);
-    expect(factsOn(stage.world.host(String(first)).disk)).toMatchObject({ level: 6, replicas: {} });
+    expect(factsOn(stage.world.host(String(first)).disk)).toMatchObject({ level: 7, replicas: {} });
   });
 
   it('completed by the first release keeps the ring, whatever was proposed on the disks before', async () => {
@@ -210,7 +210,7 @@ it('a new cluster on the ring takes no write before it keeps history', async () 
   for (const id of cluster.ids) cluster.start(id);
   await cluster.world.until(() => statuses().some(({ founded }) => founded === true), 10_000);
   const first = statuses().find(({ founded }) => founded === true);
-  expect(first).toMatchObject({ placement: { kind: 'ring' }, level: { cluster: 6 } });
+  expect(first).toMatchObject({ placement: { kind: 'ring' }, level: { cluster: 7 } });
 });
 
 it('a node that reports foundedOnDisk is not new again after a crash', async () => {

@@ -43,10 +43,10 @@ it('the other nodes continue, and the full node rejoins when it has free space',
     }
     faults.full = true;
     await work(settleMs + 30_000);
-    expect(levels().sort()).toEqual([1, 6, 6]);
+    expect(levels().sort()).toEqual([1, 7, 7]);
     faults.full = false;
     await work(10_000);
-    expect(levels()).toEqual([6, 6, 6]);
+    expect(levels()).toEqual([7, 7, 7]);
   });
   await world.until(() => cluster.clientsDone || cluster.failures.length > 0, 300_000);
   expect(cluster.failures).toEqual([]);

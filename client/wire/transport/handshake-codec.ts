@@ -110,8 +110,8 @@ function fromNames(tag: Introduction[0], sent: readonly unknown[], others: unkno
     ...fieldNames[tag].map((name) => (name === 'protocolVersion' ? sent[1] : (named[name] ?? absent[name] ?? null))),
   ];
   if (tag === Tag.hello) return withNames(step as Hello, named);
-  const { signature, clusterIdentity } = named;
-  const names = Object.entries({ signature, clusterIdentity }).filter(([, value]) => value !== undefined);
+  const { signature, clusterIdentity, clusterLevel } = named;
+  const names = Object.entries({ signature, clusterIdentity, clusterLevel }).filter(([, value]) => value !== undefined);
   return names.length === 0 ? step : addNames(step as Welcome, Object.fromEntries(names));
 }
 

@@ -13,6 +13,7 @@ export const releases = {
   third: { protocolVersion: 2, level: 3 },
   fourth: { protocolVersion: 2, level: 4 },
   fifth: { protocolVersion: 2, level: 5 },
+  sixth: { protocolVersion: 2, level: 6 },
   present: { protocolVersion, level: presentRelease.level },
   next: { protocolVersion, level: presentRelease.level + 1 },
 } as const satisfies Record<string, Release>;
@@ -43,13 +44,14 @@ export interface ReleasesPlan {
 
 /** The current release is tested most. */
 const drawn: readonly Mixture[] = ['present', 'present', 'both'];
-const recent: readonly ReleaseName[] = ['fourth', 'fifth', 'present'];
+const recent: readonly ReleaseName[] = ['fifth', 'sixth', 'present'];
 const exchanges: readonly (readonly ReleaseName[])[] = [
   ['first', 'present'],
   ['second', 'present'],
   ['third', 'present'],
   ['fourth', 'present'],
   ['fifth', 'present'],
+  ['sixth', 'present'],
   ['present', 'next'],
   releaseNames,
 ];

@@ -56,11 +56,11 @@ it('an evacuated member holds back neither a bulk load nor the feature level, an
   const imported = await cluster.dtp('import', 'rows.jsonl', '--bulk');
   expect(imported).toMatchObject({ code: 0, stderr: expect.not.stringContaining('slower') });
   await untilView(db, 'n4 is released', ({ members }) => members[3]?.out === 'released');
-  expect(await cluster.dtp('upgrade', '--finish')).toMatchObject(printing(0, /level 6/));
+  expect(await cluster.dtp('upgrade', '--finish')).toMatchObject(printing(0, /level 7/));
 
   await old.start();
   await eventually('n4 is told to upgrade', () => old.tail().includes('Install the version that the other nodes run'));
-  expect((await cluster.dtp('status')).stdout).toContain('n4 runs 0.4.0 and must be upgraded for feature level 6');
+  expect((await cluster.dtp('status')).stdout).toContain('n4 runs 0.4.0 and must be upgraded for feature level 7');
   await old.stop();
   old.spawn = spawnPresent;
   await old.start();

@@ -20,7 +20,7 @@ it(
     });
     const sessions: Session[] = [];
     while (clients.objectionTo(client) === null) {
-      const session = { close() {} } as unknown as Session;
+      const session = { close() {}, welcome: [Tag.welcome] } as unknown as Session;
       sessions.push(session);
       clients.opened(session, {} as Caller);
     }

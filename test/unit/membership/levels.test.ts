@@ -33,6 +33,7 @@ class Stage {
       known,
       format,
       settleMs,
+      clients: { raised: () => {} },
       nowMs: () => this.nowMs,
       log: { info: () => {} },
     });

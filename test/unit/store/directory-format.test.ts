@@ -73,8 +73,8 @@ describe('a data directory', () => {
     ],
     [
       'a level that it does not support',
-      { format: 5, level: 7, uses: [] },
-      /belongs to a cluster at feature level 7; this version supports level 6/,
+      { format: 5, level: 8, uses: [] },
+      /belongs to a cluster at feature level 8; this version supports level 7/,
     ],
   ];
   it.each(unsupportedLabels)('with %s is left unchanged', (_what, fields, message) => {

@@ -14,6 +14,7 @@ import {
   firstTagOfLevel4,
   firstTagOfLevel5,
   firstTagOfLevel6,
+  firstTagOfLevel7,
 } from '../../../../client/wire/release.ts';
 import { getOrAdd } from '../get-or-add.ts';
 import type { History } from '../history.ts';
@@ -136,6 +137,7 @@ export class LevelsAreKept implements Rule {
   #levelOf(message: Message): number {
     // These came with protocol version 2 and leave nothing on disk.
     if (message[0] === Tag.stopping || message[0] === Tag.farewell || message[0] === Tag.gather) return 1;
+    if (message[0] >= firstTagOfLevel7) return 7;
     if (message[0] >= firstTagOfLevel6) return 6;
     if (message[0] >= firstTagOfLevel5 || 'onlyIn' in namesOf(message)) return 5;
     if (message[0] === Tag.scan && 'keys' in namesOf(message)) return 5;
