@@ -28,7 +28,6 @@ import { warnIfBypassed } from './data/indexes/warnings.ts';
 import { whereOf, type Filter, type Row, type RowOptions, type Rows } from './ranges/rows.ts';
 import type { Selector, TypedSelector } from './ranges/selector.ts';
 import { keepExpiry, renew } from './data/calls/expiry.ts';
-import { checkBounds } from './data/indexes/first-row.ts';
 import { newKey, type KeyOfId } from './data/calls/insert.ts';
 import { updateIn, type Update } from './data/calls/update.ts';
 import { resultAfterCommit, type OperationResult } from './data/calls/results.ts';
@@ -71,11 +70,7 @@ export class Transaction extends CoreTransaction {
   first<T = unknown>(selector: Selector, options?: Filter<T> | number): Promise<Row<T> | undefined>;
   first(selector: Selector, options?: Filter | number): Promise<Row | undefined> {
     const where = whereOf(options, 'tx.first');
-    const find = async (): Promise<Row | undefined> => {
-      const lookup = lookupOf(selector);
-      if (lookup !== undefined) checkBounds(lookup);
-      return (await this.list(selector, { limit: 1, where }).toArray())[0];
-    };
+    const find = async (): Promise<Row | undefined> => (await this.list(selector, { limit: 1, where }).toArray())[0];
     return handled(find());
   }
 

@@ -7,8 +7,7 @@ import { isPlainObject, type Index, type IndexBounds, type TenantFamily } from '
 import type { EncodedKey } from './keys.ts';
 import { partTypeAt, type PartType } from './part-types.ts';
 
-/** How a lookup was called. `either` is the index itself as a function, which takes an object in the last place as bounds. */
-export type LookupForm = 'equals' | 'range' | 'either';
+export type LookupForm = 'equals' | 'range';
 
 /** The entries with `from <= key < to`. */
 export interface IndexSpan {
@@ -20,11 +19,8 @@ export interface IndexSpan {
   readonly unlimited: { readonly from: EncodedKey; readonly to: EncodedKey };
   /** What stays the same when only the values of the bounds move. Undefined without such bounds. */
   readonly scope: string | undefined;
-  /** `unnamed` is an object such as `{}`, and `unset` one such as `{ end: undefined }`. */
-  readonly bounds: 'none' | 'unnamed' | 'unset' | 'set';
-  readonly form: LookupForm;
-  /** The error for bounds of two types. It is thrown on use, because `deleteAll` with `everything` accepts them. */
-  readonly refusal: DtpError | undefined;
+  /** The bounds are `{}`, or one of them is named and undefined. */
+  readonly lacksBound: boolean;
   /** The index is unique, and `from` is the key of the entry for exactly the given parts. */
   readonly isOfOneValue: boolean;
 }
@@ -41,7 +37,7 @@ const names = Object.keys(boundNames) as (keyof IndexBounds)[];
 /** @throws DtpError `invalid-argument`, `key-unsupported` or `key-too-large`. */
 export function spanOf(index: Index, form: LookupForm, args: readonly unknown[], family?: TenantFamily): IndexSpan {
   const last = args.at(-1);
-  const hasBounds = form !== 'equals' && isBounds(last);
+  const hasBounds = form === 'range' && isBounds(last);
   if (form === 'equals' && args.length === 0) throw invalid(`equals of the ${index.label}`, 'a value', undefined);
   if (form === 'range' && args.length > 0 && !hasBounds)
     throw invalid(`range of the ${index.label}`, 'bounds such as { start, end } as the last argument', last);
@@ -78,15 +74,12 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[],
   // An upper bound of Infinity means "no limit", also for bigints.
   const typed = values.filter((bound) => bound !== Infinity || bound === start || bound === after);
   const [type, ...others] = typed.map((bound) => partTypeAt(encode(bound), prefix.length) as PartType);
-  let refusal: DtpError | undefined;
   if (others.some((other) => other !== type)) {
     const message = `The bounds ${inspect(bounds)} of the ${index.label} have different types. Give all in the type that the index holds.`;
-    refusal = new DtpError('invalid-argument', message, { argument: 'bounds', value: bounds });
-    if (form === 'range') throw refusal;
+    throw new DtpError('invalid-argument', message, { argument: 'bounds', value: bounds });
   }
   if (values.length > 0) lower.push(prefix + (type ?? (partTypeAt(encode(0n), prefix.length) as PartType)).from);
   if (type !== undefined) upper.push(prefix + type.to);
-  const withoutValue = names.some((name) => name in bounds) ? 'unset' : 'unnamed';
   const { from, to } = narrowest();
   // Equal bounds select one value, such as a tenant.
   const areEqual = start !== undefined && through !== undefined && encode(start) === encode(through);
@@ -96,9 +89,7 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[],
     prefix,
     unlimited,
     scope: areEqual || (start ?? after ?? end ?? through) === undefined ? undefined : `${prefix} ${startsWith ?? ''}`,
-    bounds: hasBounds ? (values.length > 0 ? 'set' : withoutValue) : 'none',
-    form,
-    refusal,
+    lacksBound: hasBounds && values.length < Math.max(1, names.filter((name) => name in bounds).length),
     isOfOneValue: index.isUnique && !hasBounds && parts.length > 0,
   };
 }
@@ -108,13 +99,4 @@ function isBounds(given: unknown): given is IndexBounds {
   if (!isPlainObject(given)) return false;
   const prototype: unknown = Object.getPrototypeOf(given);
   return prototype === null || Object.getPrototypeOf(prototype) === null || names.some((name) => name in given);
-}
-
-/** The error of a call that must not take bounds without a value for the whole index. */
-export function unboundedError({ label, space, name }: Index, method: string): DtpError {
-  const message =
-    `${method}: the lookup in the ${label} has an object in which no bound has a value, so it would match every row. ` +
-    'Use .equals(value) for a value from a request, and leave the object out to select all rows.' +
-    (method === 'deleteAll' ? ' To accept such bounds, add { everything: true }.' : '');
-  return new DtpError('invalid-argument', message, { argument: 'selector', space, index: name });
 }

@@ -82,7 +82,6 @@ const selectors = 'an array of first parts ([] for everything), { prefix }, { st
 export function select(selector: Selector, partitions: number, share?: Share): Selection {
   const lookup = lookupOf(selector);
   if (lookup !== undefined) {
-    if (lookup.refusal !== undefined) throw lookup.refusal;
     const entries = keyRange(lookup.from, lookup.to, partitions);
     const range = share === undefined ? entries : shareOf(entries, share, partitions);
     return { range, gap: null, space: undefined, bounds: [], lookup };

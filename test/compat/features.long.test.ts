@@ -49,8 +49,8 @@ async function expectFinished(db, root) {
   const ship = (step) => `shipped with ${step.results.charge}`;
   const { user, mails, events, checkout } = shopOf(present, (step) => charged.push(step.id), ship);
 
-  expect(await db.first(user.by.mail('changed'))).toMatchObject({ key: ['user', 1] });
-  expect(await db.count(user.by.born({ start: new Date(1_000) }))).toBe(2);
+  expect(await db.first(user.by.mail.equals('changed'))).toMatchObject({ key: ['user', 1] });
+  expect(await db.count(user.by.born.range({ start: new Date(1_000) }))).toBe(2);
   await expect(db.set(user(4), { mail: 'm2' })).rejects.toThrow('mail');
   expect(await db.ledger.verify({ since: root })).toMatchObject({ intact: true, keys: 3 });
   expect(present.verifyConsistency(await db.ledger.proveConsistency(root), root, await db.ledger.root())).toBe(true);

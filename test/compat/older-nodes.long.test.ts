@@ -17,8 +17,8 @@ it('indexes and everyday calls work on nodes of 0.2.0', async () => {
   const user = space('user', { by: { email: (u) => u.email }, unique: ['email'] });
   await db.set(user(1), { email: 'a' });
   await expect(db.set(user(2), { email: 'a' })).rejects.toMatchObject({ code: 'unique-violation' });
-  expect(await db.list(user.by.email('a')).toArray()).toMatchObject([{ key: ['user', 1] }]);
-  expect(await db.first(user.by.email('a'))).toMatchObject({ key: ['user', 1] });
+  expect(await db.list(user.by.email.equals('a')).toArray()).toMatchObject([{ key: ['user', 1] }]);
+  expect(await db.first(user.by.email.equals('a'))).toMatchObject({ key: ['user', 1] });
   expect(await db.reindex(user)).toEqual({ rows: 1, added: 0, removed: 0 });
 
   await db.add('n', 2, { expireInMs: 3_600_000 });
@@ -36,7 +36,7 @@ it('indexes and everyday calls work on nodes of 0.2.0', async () => {
   expect((await db.page(user, { limit: 1 })).rows).toHaveLength(1);
   const stale = { staleMs: 60_000 };
   expect([await db.get('n', stale), await db.getMany(['n', stock(1)], stale)]).toEqual([6, [6, 1]]);
-  expect(await db.count(user.by.email('a'), stale)).toBe(1);
+  expect(await db.count(user.by.email.equals('a'), stale)).toBe(1);
   const follower = db.follow(user);
   expect((await follower.next()).value).toMatchObject({ type: 'rows', rows: [{ key: ['user', 1] }] });
   await follower.close();

@@ -19,12 +19,14 @@ await db.set(order(17), { item: 1, tags: [] });
 // @ts-expect-error
 space<Order>('order', { by: { tag: (o) => o.tags } });
 // @ts-expect-error
-line.by.size(1);
+line.by.size.equals(1);
 // @ts-expect-error
 line.by.count.equals({ start: 1 });
 // @ts-expect-error
 line.by.count.range(1);
-[line.by.count(1), line.by.count({ end: 1 }), line.by.count.range(), line.by.count.range(1, { end: 2 })];
+// @ts-expect-error
+line.by.count(1);
+[line.by.count.equals(1), line.by.count.range({ end: 1 }), line.by.count.range(), line.by.count.range(1, { end: 2 })];
 space<Order>('order', { by: { tag: (o) => new Set(o.tags), both: (o) => [o.item, o.tags.length] } });
 
 const Ticket = z.object({ owner: z.string().optional() });
@@ -81,11 +83,13 @@ const invoice = space('invoice', Invoice, {
 const { by } = invoice;
 [by.number.equals(17), by.email.equals('A'), by.city.range({ startsWith: 'O' }), by.lat.range({ start: 1 }), by.flag.equals(true)];
 [by.recent.equals('open'), by.recent.equals('open', new Date()), by.recent.range('paid', { end: Date.now() }), by.recent.range()];
-[by.recent.range({ start: 'o' }), by.tag.equals('a'), by.month.equals('any'), by.number(17)];
+[by.recent.range({ start: 'o' }), by.tag.equals('a'), by.month.equals('any')];
 const status: 'open' | 'paid' | undefined = (await db.first(by.number.equals(17)))?.value.status;
 // A wrong path or lookup value must not compile, so each directive below is an assertion.
 // @ts-expect-error
 by.number.equals('17');
+// @ts-expect-error
+by.number(17);
 // @ts-expect-error
 by.number.equals();
 // @ts-expect-error

@@ -1,22 +1,24 @@
 /** `deleteAll` of a lookup. */
-import { unboundedError } from '../../keys/index-span.ts';
 import { encodeKey } from '../../keys/keys.ts';
-import { lookupBetween, lookupOf, type LookupDefinition } from '../../keys/space.ts';
+import { lookupOf, type LookupDefinition } from '../../keys/space.ts';
 import { deleteOptionsOf, deletionProgress, type DeleteAllOptions } from '../../ranges/delete-all.ts';
 import { lookupPageRows } from './lookup.ts';
 import type { Selector } from '../../ranges/selector.ts';
 import { inHalves } from '../../ranges/steps.ts';
 import type { Handle } from '../handle.ts';
 import { reportingProgress } from '../../partial-work.ts';
+import { DtpError } from '../../wire/errors.ts';
 
 /** Each step repeats the lookup in its transaction, so that a row that no longer matches is not deleted. */
-export async function deleteFound(db: Handle, selector: Selector, options: DeleteAllOptions = {}): Promise<number> {
+export async function deleteFound(db: Handle, lookup: Selector, options: DeleteAllOptions = {}): Promise<number> {
   const { dryRun, everything, onProgress, calls } = deleteOptionsOf(options);
-  const { space, index, bounds, form, unlimited, family } = lookupOf(selector) as LookupDefinition;
-  if (!everything && (bounds === 'unnamed' || bounds === 'unset')) throw unboundedError(index, 'deleteAll');
-  // As with a range of keys, `everything` includes the values of other types that lie within the bounds.
-  const isOfAllTypes = everything && form === 'either' && bounds === 'set';
-  const lookup = isOfAllTypes ? lookupBetween(space, index, unlimited, family) : selector;
+  const { index, lacksBound } = lookupOf(lookup) as LookupDefinition;
+  if (lacksBound && !everything) {
+    const message =
+      `deleteAll: a bound of the lookup in the ${index.label} has no value. Nothing was deleted. ` +
+      'To delete without that bound, leave it out, or add { everything: true }. For the whole index, use .range().';
+    throw new DtpError('invalid-argument', message, { argument: 'selector', space: index.space, index: index.name });
+  }
   if (dryRun) {
     const keys = new Set<string>();
     for await (const { key } of db.list(lookup, { timeoutMs: calls.timeoutMs, signal: calls.signal }))

@@ -1,5 +1,4 @@
 /** The first row of a selector. For a value of a unique index the node tries point reads, which cost less than a scan. */
-import { unboundedError } from '../../keys/index-span.ts';
 import { rowKeyIn } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
@@ -33,7 +32,6 @@ export async function first(
   const staleMs = staleMsOf(routerOf(db), options);
   const { timeoutMs, signal, where } = options;
   const lookup = lookupOf(selector);
-  if (lookup !== undefined) checkBounds(lookup);
   if (lookup === undefined || staleMs !== undefined || where !== undefined)
     return (await db.list(selector, { timeoutMs, signal, staleMs, where, limit: 1 }).toArray())[0];
   const router = routerOf(db);
@@ -47,11 +45,6 @@ export async function first(
   const entries = new Pager(router, asking(router, calls), scan);
   entries.onlyPageFlag = RangeFlag.onlyPage;
   return (await new Rows(lookupSource(router, lookup, entries, present, calls), { limit: 1 }).next()).value;
-}
-
-/** `first(user.by.token(body.token))` finds some user if the request has an object in place of the token. */
-export function checkBounds({ index, bounds }: LookupDefinition): void {
-  if (bounds === 'unnamed') throw unboundedError(index, 'first');
 }
 
 /** The row counts only if it has the value when it is read. At that moment it is the value's only holder. */

@@ -62,7 +62,7 @@ async function expectFeatures({ cluster, db }, stage, { token, root }) {
   expect(await snapshot.count(['person'])).toBe(people);
   await Promise.all([watch.close(), snapshot.close()]);
 
-  expect(await db.first(person.by.email('7@example.com'))).toMatchObject({ value: { id: 7, name: 'Zoë' } });
+  expect(await db.first(person.by.email.equals('7@example.com'))).toMatchObject({ value: { id: 7, name: 'Zoë' } });
   expect(await db.reindex(person, { dryRun: true })).toMatchObject({ rows: people, added: 0, removed: 0 });
   await expect(db.set(person(-1), { email: '7@example.com' })).rejects.toMatchObject({ code: 'unique-violation' });
 

@@ -16,7 +16,7 @@ assert.equal(
 assert.equal(await db.count(user.by.age.range({ start: 25 })), 1);
 assert.deepEqual((await db.first(user.by.number.equals(2))).value, { age: 20 });
 assert.equal(await db.get('absent', { staleMs: 1_000 }), undefined);
-await assert.rejects(db.deleteAll(user.by.age({})), { code: 'invalid-argument' });
+await assert.rejects(db.deleteAll(user.by.age.range({})), { code: 'invalid-argument' });
 
 const mails = dtp.queue('mails');
 await db.enqueue(mails, 'first', { id: 'a', delayMs: 3_600_000 });

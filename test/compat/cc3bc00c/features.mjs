@@ -21,17 +21,17 @@ test('indexes', async () => {
   const user = space('member', { by: { mail: (u) => u.mail, place: (u) => [u.city, u.age] }, unique: ['mail'] });
   for (const i of [1, 2, 3]) await db.set(user(i), { mail: `m${i}`, city: 'Oslo', age: 10 * i });
   await assert.rejects(db.set(user(4), { mail: 'm1', city: 'Rome', age: 1 }));
-  assert.equal((await db.first(user.by.mail('m2'), call)).value.age, 20);
-  assert.equal((await db.first(user.by.mail())).value.age, 10);
-  assert.equal((await db.first(user.by.place({ startsWith: 'O' }))).value.age, 10);
-  assert.deepEqual(await idsOf(db.list(user.by.place('Oslo', { start: 20 }))), [2, 3]);
-  assert.deepEqual(await idsOf(db.list(user.by.place('Oslo', { start: undefined, end: 20 }))), [1]);
-  assert.deepEqual(await idsOf(db.list(user.by.mail({}), { reverse: true })), [3, 2, 1]);
-  const { rows, next } = await db.page(user.by.place('Oslo'), { limit: 2, cursor: null });
-  assert.equal(rows.length + (await db.page(user.by.place('Oslo'), { limit: 2, cursor: next })).rows.length, 3);
+  assert.equal((await db.first(user.by.mail.equals('m2'), call)).value.age, 20);
+  assert.equal((await db.first(user.by.mail.range())).value.age, 10);
+  assert.equal((await db.first(user.by.place.range({ startsWith: 'O' }))).value.age, 10);
+  assert.deepEqual(await idsOf(db.list(user.by.place.range('Oslo', { start: 20 }))), [2, 3]);
+  assert.deepEqual(await idsOf(db.list(user.by.place.range('Oslo', { start: undefined, end: 20 }))), [1]);
+  assert.deepEqual(await idsOf(db.list(user.by.mail.range({}), { reverse: true })), [3, 2, 1]);
+  const { rows, next } = await db.page(user.by.place.equals('Oslo'), { limit: 2, cursor: null });
+  assert.equal(rows.length + (await db.page(user.by.place.equals('Oslo'), { limit: 2, cursor: next })).rows.length, 3);
   await db.reindex(user);
-  assert.equal(await db.deleteAll(user.by.place('Oslo', { end: 30 })), 2);
-  assert.equal(await db.count(user.by.mail()), 1);
+  assert.equal(await db.deleteAll(user.by.place.range('Oslo', { end: 30 })), 2);
+  assert.equal(await db.count(user.by.mail.range()), 1);
 });
 
 test('results and conditional writes', async () => {

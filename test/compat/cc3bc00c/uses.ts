@@ -129,13 +129,13 @@ export async function indexes(): Promise<string | undefined> {
   });
   const start = new Date(0);
   const end = new Date();
-  db.list(order.by.placed());
-  db.list(order.by.placed({ start, end }));
-  db.list(order.by.customer('bob', { start }), { reverse: true, limit: 10 });
-  await db.deleteAll(order.by.customer({ startsWith: 'b' }));
+  db.list(order.by.placed.range());
+  db.list(order.by.placed.range({ start, end }));
+  db.list(order.by.customer.range('bob', { start }), { reverse: true, limit: 10 });
+  await db.deleteAll(order.by.customer.range({ startsWith: 'b' }));
   await db.reindex(order);
-  const { rows } = await db.page(order.by.customer('bob'), { limit: 20, cursor: null, at: 'now' });
-  return rows[0]?.value.customer ?? (await db.first(order.by.customer('bob')))?.value.customer;
+  const { rows } = await db.page(order.by.customer.equals('bob'), { limit: 20, cursor: null, at: 'now' });
+  return rows[0]?.value.customer ?? (await db.first(order.by.customer.equals('bob')))?.value.customer;
 }
 
 export async function queues(send: (command: string[]) => Promise<unknown>): Promise<number | undefined> {

@@ -136,7 +136,6 @@ export const lookupScripts = {
         assert.equal(await tx.first(versioned.by.email.equals('0')), undefined);
         tx.set(versioned(1), { email: '0' });
         assert.equal((await tx.first(versioned.by.email.equals('0')))?.key[1], 1);
-        await assert.rejects(tx.first(versioned.by.email({})), { code: 'invalid-argument' });
       });
       await db.set(versioned(2), { email: 'guest' }, { expireInMs: 5 });
       await sleep(10);

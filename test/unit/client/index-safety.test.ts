@@ -25,22 +25,24 @@ describe('an object in place of a value', () => {
       expect(() => user.by.token.equals(given)).toThrow(/cannot hold/);
     expect(() => user.by.token.equals()).toThrow(/a value expected/);
     expect(() => user.by.age.range(5)).toThrow(/bounds such as/);
-    expect(() => user.by.token(new (class ObjectId {})())).toThrow(/cannot hold ObjectId/);
+    expect(() => user.by.token.range(new (class ObjectId {})())).toThrow(/bounds such as/);
+    expect(() => Reflect.apply(user.by.token, undefined, ['a'])).toThrow('.equals(value) or .range(bounds)');
   });
 
-  it('does not make first or deleteAll match every row', async () => {
+  it('does not widen deleteAll, and neither does an undefined bound', async () => {
     await run(async ({ db }) => {
       const fresh = define();
       for (const id of [1, 2]) await db.set(fresh(id), { token: `t${id}`, age: id });
-      for (const lookup of [fresh.by.token, fresh.by.token.range]) {
-        await expect(db.first(lookup({}))).rejects.toMatchObject(invalid);
-        await expect(db.deleteAll(lookup({}))).rejects.toMatchObject(invalid);
-        await expect(db.deleteAll(lookup({ end: undefined }), { dryRun: true })).rejects.toMatchObject(invalid);
-        expect(await db.count(lookup({}))).toBe(2);
+      for (const bounds of [{}, { end: undefined }, { start: 't', end: undefined }]) {
+        const lookup = fresh.by.token.range(bounds);
+        await expect(db.deleteAll(lookup)).rejects.toMatchObject(invalid);
+        await expect(db.deleteAll(lookup, { dryRun: true })).rejects.toMatchObject(invalid);
+        expect(await db.deleteAll(lookup, { dryRun: true, everything: true })).toBe(2);
+        expect(await db.count(lookup)).toBe(2);
       }
       expect((await db.first(fresh.by.token.equals('t2'))).key).toEqual(['user', 2]);
       expect((await db.first(fresh.by.token.range({ after: 't1' }))).key).toEqual(['user', 2]);
-      expect((await db.first(fresh.by.age({ start: undefined }))).key).toEqual(['user', 1]);
+      expect((await db.first(fresh.by.age.range({ start: undefined }))).key).toEqual(['user', 1]);
       expect(await db.deleteAll(fresh.by.token.range())).toBe(2);
     });
   });

@@ -19,7 +19,7 @@ it.each(seedsFor('indexes under faults').map((seed) => seed + 1))('indexes equal
       (client) => client.set(anyUser(), anyValue(), { expireInMs: 1 + random.below(3_000) }),
       (client) => client.set(anyUser(), anyValue(), { keepExpiry: true }),
       (client) => client.expire(anyUser(), random.chance(0.5) ? null : { expireInMs: 2_000 }),
-      (client) => (random.chance(0.7) ? client.delete(anyUser()) : client.deleteAll(user.by.tag(0))),
+      (client) => (random.chance(0.7) ? client.delete(anyUser()) : client.deleteAll(user.by.tag.equals(0))),
       (client) =>
         client.transaction(async (tx) => {
           const keys = [anyUser(), anyUser()];
@@ -29,7 +29,7 @@ it.each(seedsFor('indexes under faults').map((seed) => seed + 1))('indexes equal
       async (client) => {
         const [found, rows] = await client.transaction(async (tx) => {
           tx.set(anyUser(), { tags: [random.below(3)] });
-          return [await tx.list(user.by.tag(1)).toArray(), await tx.list(user).toArray()];
+          return [await tx.list(user.by.tag.equals(1)).toArray(), await tx.list(user).toArray()];
         });
         // A row and its entries expire in separate commits.
         const lasting = (list) => list.filter(({ expiresAt }) => expiresAt === undefined);
@@ -65,9 +65,9 @@ it.each(seedsFor('indexes under faults').map((seed) => seed + 1))('indexes equal
     const tagged = [0, 1, 2].flatMap((tag) => rows.filter(({ value }) => value.tags.includes(tag)));
     expect(successes).toBeGreaterThan(10);
     expect(new Set(emails.map(({ value }) => value.email)).size).toBe(emails.length);
-    expect(await db.list(user.by.email()).toArray()).toEqual(emails);
-    for (const row of emails) expect(await db.first(user.by.email(row.value.email))).toEqual(row);
-    expect(await db.list(user.by.tag()).toArray()).toEqual(tagged);
+    expect(await db.list(user.by.email.range()).toArray()).toEqual(emails);
+    for (const row of emails) expect(await db.first(user.by.email.equals(row.value.email))).toEqual(row);
+    expect(await db.list(user.by.tag.range()).toArray()).toEqual(tagged);
     expect(await db.count({ startsWith: featurePrefix('index', 'user') })).toBe(emails.length + tagged.length + 2);
   });
 });

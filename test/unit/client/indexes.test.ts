@@ -22,17 +22,19 @@ const clean = (rows) => ({ rows, added: 0, removed: 0 });
 describe('an index', () => {
   it('follows set, delete, deleteAll and transactions, and finds rows with their own keys', async () => {
     await run(async ({ db }) => {
-      expect(await ids(db.list(user.by.city('Oslo')))).toEqual([]);
+      expect(await ids(db.list(user.by.city.equals('Oslo')))).toEqual([]);
       const { version, transaction } = await db.set(user(1), { email: 'a', city: 'Oslo' });
       expect(transaction).toMatch(/^n\d:/);
       await db.transaction((tx) => tx.set(user.family('eu')(2), { email: 'b', city: 'Oslo' }));
-      expect(await db.list(user.by.city('Oslo')).toArray()).toMatchObject([
+      expect(await db.list(user.by.city.equals('Oslo')).toArray()).toMatchObject([
         { key: ['user', 1], value: { email: 'a' }, version },
         { key: [['user', 'eu'], 2] },
       ]);
       await db.set(user(1), { email: 'c', city: 'Rome' });
-      expect([await db.count(user.by.city('Oslo')), await db.count(user.by.email('a'))]).toEqual([1, 0]);
-      expect(await db.list(user.by.email('c'), { keysOnly: true }).toArray()).toMatchObject([{ value: undefined }]);
+      expect([await db.count(user.by.city.equals('Oslo')), await db.count(user.by.email.equals('a'))]).toEqual([1, 0]);
+      expect(await db.list(user.by.email.equals('c'), { keysOnly: true }).toArray()).toMatchObject([
+        { value: undefined },
+      ]);
       await db.delete(user(1));
       expect(await db.deleteAll(user.all)).toBe(1);
       expect(await db.count(entries)).toBe(states);
@@ -47,24 +49,24 @@ describe('an index', () => {
       await db.set(user(3), { city: 'Osloer', joined: day(2), email: null });
       await db.set(user(4), { city: 'Oslo\0' });
       const found = (lookup, options?) => ids(db.list(lookup, options));
-      expect(await found(user.by.tag('y'))).toEqual([1, 2]);
-      expect(await found(user.by.email())).toEqual([]);
-      expect(await found(user.by.joined())).toEqual([2, 3, 1]);
-      expect(await found(user.by.joined({ start: day(2), end: day(3) }))).toEqual([3]);
-      expect(await found(user.by.joined({ after: day(1), through: day(3) }), { reverse: true })).toEqual([1, 3]);
-      expect(await found(user.by.joined({ start: day(3), end: day(1) }))).toEqual([]);
-      expect(await found(user.by.place('Oslo'))).toEqual([2, 1]);
-      expect(await found(user.by.place('Oslo', day(3)))).toEqual([1]);
-      expect(await found(user.by.place('Oslo', { after: day(1) }))).toEqual([1]);
-      expect(await found(user.by.city({ startsWith: 'Oslo' }))).toEqual([1, 2, 4, 3]);
-      expect(await found(user.by.city({ after: 'Oslo' }))).toEqual([4, 3]);
-      expect(await found(user.by.city({ through: 'Oslo' }))).toEqual([1, 2]);
-      const first = await db.page(user.by.joined(), { limit: 2 });
-      expect((await db.page(user.by.joined(), { limit: 2, cursor: first.next })).rows).toMatchObject([
+      expect(await found(user.by.tag.equals('y'))).toEqual([1, 2]);
+      expect(await found(user.by.email.range())).toEqual([]);
+      expect(await found(user.by.joined.range())).toEqual([2, 3, 1]);
+      expect(await found(user.by.joined.range({ start: day(2), end: day(3) }))).toEqual([3]);
+      expect(await found(user.by.joined.range({ after: day(1), through: day(3) }), { reverse: true })).toEqual([1, 3]);
+      expect(await found(user.by.joined.range({ start: day(3), end: day(1) }))).toEqual([]);
+      expect(await found(user.by.place.equals('Oslo'))).toEqual([2, 1]);
+      expect(await found(user.by.place.equals('Oslo', day(3)))).toEqual([1]);
+      expect(await found(user.by.place.range('Oslo', { after: day(1) }))).toEqual([1]);
+      expect(await found(user.by.city.range({ startsWith: 'Oslo' }))).toEqual([1, 2, 4, 3]);
+      expect(await found(user.by.city.range({ after: 'Oslo' }))).toEqual([4, 3]);
+      expect(await found(user.by.city.range({ through: 'Oslo' }))).toEqual([1, 2]);
+      const first = await db.page(user.by.joined.range(), { limit: 2 });
+      expect((await db.page(user.by.joined.range(), { limit: 2, cursor: first.next })).rows).toMatchObject([
         { key: user(1) },
       ]);
-      expect(await db.deleteAll(user.by.tag(), { dryRun: true })).toBe(2);
-      expect(await db.deleteAll(user.by.tag())).toBe(2);
+      expect(await db.deleteAll(user.by.tag.range(), { dryRun: true })).toBe(2);
+      expect(await db.deleteAll(user.by.tag.range())).toBe(2);
       expect(await ids(db.list(user))).toEqual([3, 4]);
     });
   });
@@ -78,14 +80,15 @@ describe('an index', () => {
       await db.delete(['seat', 5]);
       const found = [];
       for (const parts of [['a'], ['a', 1], ['b'], ['stale'], ['deleted'], ['absent'], [], ['a', { after: 0 }]]) {
-        const row = await db.first(seat.by.place(...parts));
-        expect(row).toEqual((await db.list(seat.by.place(...parts)).toArray())[0]);
+        const lookup = parts.length === 0 ? seat.by.place.range() : seat.by.place.equals(...parts);
+        const row = await db.first(lookup);
+        expect(row).toEqual((await db.list(lookup).toArray())[0]);
         found.push(row?.key[1]);
       }
       expect(found).toEqual([0, 1, 3, undefined, undefined, undefined, 0, 1]);
       expect((await db.first(seat)).key).toEqual(['seat', 0]);
       const later = space('seat', { by: { later: (s) => s.place }, unique: ['later'] });
-      await expect(db.first(later.by.later('a'))).rejects.toMatchObject({ code: 'index-not-built' });
+      await expect(db.first(later.by.later.equals('a'))).rejects.toMatchObject({ code: 'index-not-built' });
     });
   });
 
@@ -105,7 +108,7 @@ describe('an index', () => {
         tx.set(user(9), { email: 'a' }, { keepExpiry: true });
         tx.set(user(winner), { email: 'b' }, { keepExpiry: true });
       });
-      expect(await ids(db.list(user.by.email()))).toEqual([9, winner]);
+      expect(await ids(db.list(user.by.email.range()))).toEqual([9, winner]);
       expect(await db.reindex(user, { dryRun: true })).toEqual(clean(2));
     });
   });
@@ -117,7 +120,7 @@ describe('an index', () => {
       await db.set(user(3), { email: 'new', city: 'Oslo' }, { keepExpiry: true });
       expect(await db.reindex(user, { dryRun: true })).toEqual(clean(3));
       await sleep(10_000);
-      expect(await ids(db.list(user.by.city('Oslo')))).toEqual([2]);
+      expect(await ids(db.list(user.by.city.equals('Oslo')))).toEqual([2]);
       expect(await db.count(entries)).toBe(states + 2);
     });
   });
@@ -131,9 +134,9 @@ describe('an index', () => {
         tx.set(user(2), { city: 'Oslo' });
         tx.set(user(3), { city: 'Rome' });
         tx.set(user(9), { city: 'Oslo' });
-        seen.push(await ids(tx.list(user.by.city('Oslo'), { pageSize: 1 })));
-        expect(await ids(tx.list(user.by.city('Oslo'), { reverse: true, limit: 2 }))).toEqual([9, 5]);
-        expect(await tx.count(user.by.city('Rome'))).toBe(1);
+        seen.push(await ids(tx.list(user.by.city.equals('Oslo'), { pageSize: 1 })));
+        expect(await ids(tx.list(user.by.city.equals('Oslo'), { reverse: true, limit: 2 }))).toEqual([9, 5]);
+        expect(await tx.count(user.by.city.equals('Rome'))).toBe(1);
         if (seen.length === 1) await other.set(user(4), { city: 'Oslo' });
       });
       expect([seen[0], seen.at(-1)]).toEqual([
@@ -147,13 +150,15 @@ describe('an index', () => {
     await run(async ({ db }) => {
       for (const id of [1, 2, 3]) await db.set(user(id), { city: 'Oslo', n: 0 });
       const snapshot = await db.snapshot();
-      const list = db.list(user.by.city('Oslo'), { pageSize: 1 });
+      const list = db.list(user.by.city.equals('Oslo'), { pageSize: 1 });
       await list.next();
       await db.set(user(2), { city: 'Oslo', n: 1 });
       await db.delete(user(3));
       expect((await list.toArray()).map(({ value }) => value.n)).toEqual([0, 0]);
-      expect((await snapshot.list(user.by.city('Oslo')).toArray()).map(({ value }) => value.n)).toEqual([0, 0, 0]);
-      expect(await snapshot.count(user.by.city('Oslo'))).toBe(3);
+      expect((await snapshot.list(user.by.city.equals('Oslo')).toArray()).map(({ value }) => value.n)).toEqual([
+        0, 0, 0,
+      ]);
+      expect(await snapshot.count(user.by.city.equals('Oslo'))).toBe(3);
       await snapshot.close();
     });
   });
@@ -163,11 +168,11 @@ describe('an index', () => {
       const score = space('score', { by: { points: (n) => n } });
       await db.add(score('a'), 5);
       await db.transaction((tx) => [tx.add(score('a'), 2), tx.max(score('b'), 6)]);
-      expect(await ids(db.list(score.by.points()))).toEqual(['b', 'a']);
+      expect(await ids(db.list(score.by.points.range()))).toEqual(['b', 'a']);
       const item = space('item', z.object({ state: z.string().default('new') }), { by: { state: (i) => i.state } });
       await db.set(['item', 1], {});
       await db.reindex(item);
-      expect(await ids(db.list(item.by.state('new')))).toEqual([1]);
+      expect(await ids(db.list(item.by.state.equals('new')))).toEqual([1]);
     });
   });
 
@@ -177,18 +182,18 @@ describe('an index', () => {
       await db.set(user(2), { email: 'b', city: 'Oslo' });
       const before = await db.snapshot();
       const notBuilt = { code: 'index-not-built', details: { space: 'user', index: 'city' } };
-      await expect(db.count(user.by.city('Oslo'))).rejects.toMatchObject(notBuilt);
-      await expect(db.transaction((tx) => tx.count(user.by.city('Oslo')))).rejects.toMatchObject(notBuilt);
+      await expect(db.count(user.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
+      await expect(db.transaction((tx) => tx.count(user.by.city.equals('Oslo')))).rejects.toMatchObject(notBuilt);
       expect(await db.reindex(user, { dryRun: true })).toEqual({ rows: 2, added: 2, removed: 0 });
-      await expect(db.count(user.by.city('Oslo'))).rejects.toMatchObject(notBuilt);
+      await expect(db.count(user.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
       await db.reindex(user);
-      expect(await ids(db.list(user.by.city('Oslo')))).toEqual([1, 2]);
-      await expect(before.count(user.by.city('Oslo'))).rejects.toMatchObject(notBuilt);
+      expect(await ids(db.list(user.by.city.equals('Oslo')))).toEqual([1, 2]);
+      await expect(before.count(user.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
       await before.close();
       const stricter = space('user', { by: { city: by.city }, unique: ['city'] });
-      await expect(db.count(stricter.by.city('Oslo'))).rejects.toMatchObject(notBuilt);
+      await expect(db.count(stricter.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
       await expect(db.reindex(stricter)).rejects.toMatchObject({ code: 'unique-violation' });
-      await expect(db.count(stricter.by.city('Oslo'))).rejects.toMatchObject(notBuilt);
+      await expect(db.count(stricter.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
     });
   });
 
@@ -197,10 +202,10 @@ describe('an index', () => {
       for (const id of [1, 2, 3]) await db.set(user(id), { email: `${id}`, city: 'Oslo' });
       await db.set(['user', 1], { email: 'x', city: 'Rome' });
       await db.delete(['user', 2]);
-      expect(await ids(db.list(user.by.city('Oslo'), { limit: 1 }))).toEqual([3]);
+      expect(await ids(db.list(user.by.city.equals('Oslo'), { limit: 1 }))).toEqual([3]);
       await db.set(user(4), { email: '2' });
       expect(await db.reindex(user)).toEqual({ rows: 3, added: 2, removed: 3 });
-      expect(await ids(db.list(user.by.city('Rome')))).toEqual([1]);
+      expect(await ids(db.list(user.by.city.equals('Rome')))).toEqual([1]);
       const smaller = space('user', { by: { email: by.email }, unique: ['email'] });
       expect(await db.reindex(smaller, { drop: ['city'] })).toEqual({ rows: 3, added: 0, removed: 2 });
       await db.set(['user', 5], null);
@@ -226,13 +231,13 @@ describe('an index', () => {
     expect(() => space('a', { by, unique: ['mail'] })).toThrow(/unique: an array of names from by/);
     expect(() => space('a', { by: { x: 7 } })).toThrow(/by.x: a field/);
     expect(() => space('a', { by, uniq: [] })).toThrow(/uniq/);
-    expect(() => user.by.city(undefined)).toThrow(/index 'city' of space 'user' cannot hold undefined/);
-    expect(() => user.by.city({ from: 1 })).toThrow(/from/);
+    expect(() => user.by.city.equals(undefined)).toThrow(/index 'city' of space 'user' cannot hold undefined/);
+    expect(() => user.by.city.range({ from: 1 })).toThrow(/from/);
     await run(async ({ db }) => {
       await expect(db.set(user(1), { city: { a: 1 } })).rejects.toMatchObject({ code: 'key-unsupported' });
       const long = db.set(user(1), { city: 'x'.repeat(1_020) });
       await expect(long).rejects.toMatchObject({ code: 'key-too-large', details: { index: 'city' } });
-      expect(() => db.watch(user.by.city('Oslo'))).toThrow(/cannot be watched/);
+      expect(() => db.watch(user.by.city.equals('Oslo'))).toThrow(/cannot be watched/);
       expect(await db.count(user)).toBe(0);
     });
   });
@@ -244,7 +249,7 @@ describe('an index', () => {
       async ({ cluster }) => {
         const db = await cluster.connect({ user: 'app' });
         await db.set(user(1), { email: 'a' });
-        expect(await ids(db.list(user.by.email()))).toEqual([1]);
+        expect(await ids(db.list(user.by.email.range()))).toEqual([1]);
         expect(await db.reindex(user)).toEqual(clean(1));
       },
       { roles, users: { app: ['app'] } },

@@ -78,13 +78,12 @@ it.each([
 it.each([
   { bounds: {}, left: [] },
   { bounds: { end: undefined }, left: [] },
-  { bounds: { end: 5 }, left: [9, true] },
-  { bounds: { start: 'b', end: 5 }, left: ['a', 9, true] },
-])('with everything, deleteAll takes the lookup $bounds in the order of keys', ({ bounds, left }) =>
+  { bounds: { start: undefined, end: 5 }, left: ['a', 'c', 1n, 9, true] },
+])('with everything, deleteAll takes the lookup $bounds', ({ bounds, left }) =>
   simulate({ nodes: 1 }, async ({ db }) => {
     await db.setMany(['a', 'c', 1n, 1, 9, true].map((n, i) => [row(i), { n }]));
-    const count = await db.deleteAll(row.by.n(bounds), { everything: true, dryRun: true });
-    expect(await db.deleteAll(row.by.n(bounds), { everything: true })).toBe(count);
+    const count = await db.deleteAll(row.by.n.range(bounds), { everything: true, dryRun: true });
+    expect(await db.deleteAll(row.by.n.range(bounds), { everything: true })).toBe(count);
     expect((await db.list(row).toArray()).map(({ value }) => value.n)).toEqual(left);
   }),
 );
