@@ -12,7 +12,7 @@ import { checkOptions, checkRange, invalid, type OperationOptions } from '../opt
 import { present } from '../ranges/instant.ts';
 import { asking } from '../ranges/page-call.ts';
 import { Pager } from '../ranges/pages.ts';
-import { TenantSpans } from '../data/tenants/spans.ts';
+import { TenantSpans } from '../data/spaces/tenant-spans.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { RowReader } from '../wire/messages/packed-rows.ts';

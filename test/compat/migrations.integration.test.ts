@@ -4,7 +4,7 @@ import path from 'node:path';
 import { expect, it } from 'vitest';
 import * as present from '../../client/index.ts';
 import { routerOf } from '../../client/router-of.ts';
-import { readRecord } from '../../client/data/schemas/records.ts';
+import { readRecord } from '../../client/data/spaces/records.ts';
 import { runInProcess } from '../unit/cli/in-process.ts';
 import { project } from '../unit/cli/project.ts';
 import { newPath, opened } from '../unit/embedded/helpers.ts';

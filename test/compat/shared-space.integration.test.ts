@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { routerOf } from '../../client/router-of.ts';
-import { readRecord } from '../../client/data/schemas/records.ts';
+import { readRecord } from '../../client/data/spaces/records.ts';
 import { presentClient as present } from '../sim/schemas/clients.ts';
 import { outdated, run, warningsOf } from '../unit/schemas/programs.ts';
 import { sixthRelease } from './released.ts';

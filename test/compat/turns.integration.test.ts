@@ -1,7 +1,7 @@
 /** Clients of 0.6.0 take turns to write a space. Their lookups and unique values are right only if the nodes enforce that. */
 import { describe, expect, it } from 'vitest';
 import { routerOf } from '../../client/router-of.ts';
-import { readRecord } from '../../client/data/schemas/records.ts';
+import { readRecord } from '../../client/data/spaces/records.ts';
 import { presentClient } from '../sim/schemas/clients.ts';
 import { run, warningsOf } from '../unit/schemas/programs.ts';
 import { sixthRelease } from './released.ts';

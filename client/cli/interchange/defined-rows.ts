@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { RawCluster } from '../../backup/cluster.ts';
 import { isSameValue, keyOf, type Pair, type Row } from '../../backup/rows.ts';
 import { writeAsTheyAre } from '../../backup/writer.ts';
-import { claimsOf } from '../../data/schemas/space-claims.ts';
+import { claimsOf } from '../../data/spaces/claims.ts';
 import { noFields } from '../../formats/declared-fields.ts';
 import { spaceNameOfId } from '../../formats/space-record.ts';
 import { spaceIdOfIndex } from '../../formats/tenant-keys.ts';

@@ -18,7 +18,7 @@ import { dueMsOf } from '../../wire/values/expiry.ts';
 import type { Moment } from '../../ranges/instant.ts';
 import { asking } from '../../ranges/page-call.ts';
 import { readMany } from '../../ranges/read-many.ts';
-import { rowsOfSpace, scan, type ScannedPage, type StoredRow } from './scan.ts';
+import { rowsOfSpace, scan, type ScannedPage, type StoredRow } from '../spaces/scan.ts';
 
 /** A row and its entries expire in separate commits, so a row that is about to expire proves nothing. */
 const expiryMarginMs = 10_000;

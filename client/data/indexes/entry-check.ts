@@ -7,7 +7,7 @@ import type { SpaceDefinition } from '../../keys/space.ts';
 import { requireSample } from './sample.ts';
 import { readTrust } from './trust.ts';
 import { outdated } from '../schemas/compatibility.ts';
-import { recordFor } from '../schemas/records.ts';
+import { recordFor } from '../spaces/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { DtpError } from '../../wire/errors.ts';
 import type { Value } from '../../wire/messages/transaction.ts';

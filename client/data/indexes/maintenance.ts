@@ -1,6 +1,6 @@
 /** Updates the indexes of the rows that a transaction changes, just before its commit. */
 import { isDeepStrictEqual } from 'node:util';
-import { claimsOf } from '../schemas/space-claims.ts';
+import { claimsOf } from '../spaces/claims.ts';
 import { globalEntryOf } from '../../formats/tenant-keys.ts';
 import { otherFormOf, type IndexEntry, type TenantFamily, type Index } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
@@ -23,7 +23,7 @@ import { UnchangedEntries } from './unchanged-entries.ts';
 import { Claims, holderOf, requireFree } from './unique.ts';
 import { indexStateOf } from './handle-state.ts';
 import { contentOfSpace, readTrust } from './trust.ts';
-import { rowsOfSpace } from './scan.ts';
+import { rowsOfSpace } from '../spaces/scan.ts';
 
 type ChangedRows = Map<EncodedKey, Key>;
 

@@ -10,7 +10,7 @@ import { schemaVersionFor } from '../../keys/space.ts';
 import type { OperationOptions } from '../../options.ts';
 import { firstMissedOf, mismatchError, sampleRows } from './coverage.ts';
 import type { Moment } from '../../ranges/instant.ts';
-import { rowsOfSpace, scan } from './scan.ts';
+import { rowsOfSpace, scan } from '../spaces/scan.ts';
 
 const calls = { timeoutMs: 1_000 };
 /** Bounds memory use if an application derives space names from its data. */

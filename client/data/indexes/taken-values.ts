@@ -4,13 +4,13 @@ import { decodeParts, type PlainPart } from '../../keys/key-parts.ts';
 import type { EncodedKey, KeyPart } from '../../keys/keys.ts';
 import { inSlices } from '../../ranges/steps.ts';
 import { routerOf } from '../../router-of.ts';
-import { readCopy } from '../schemas/records.ts';
+import { readCopy } from '../spaces/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { familyOf } from '../../wire/placement/families.ts';
 import { untilDeadline } from '../calls/writes.ts';
 import type { Handle } from '../handle.ts';
 import { entryValue } from './entries.ts';
-import { claimsOf } from '../schemas/space-claims.ts';
+import { claimsOf } from '../spaces/claims.ts';
 import { releaseGlobal, takeGlobal, takenElsewhere } from './global-entries.ts';
 
 interface GlobalClaim {

@@ -3,7 +3,7 @@
  * validates the index's state key. That key is on another replica group than a tenant, so these checks take its place.
  */
 import type { Router } from '../../connection/routing.ts';
-import { claimsOf } from '../schemas/space-claims.ts';
+import { claimsOf } from '../spaces/claims.ts';
 import { serves, type BuiltState, type Trust } from './states.ts';
 import type { LookupDefinition } from '../../keys/space.ts';
 import { isStillTrusted, notBuilt, readTrust } from './trust.ts';

@@ -31,7 +31,7 @@ import { validateLookup } from './tenant-lookup.ts';
 import { entriesOf } from './entries.ts';
 import { attemptsLeftMin } from './inserts.ts';
 import { rowsChangedBy } from './maintenance.ts';
-import { rowsOfSpace } from './scan.ts';
+import { rowsOfSpace } from '../spaces/scan.ts';
 
 type Found = [entry: EncodedKey, target: Target];
 type Pointer = [entry: EncodedKey, row: EncodedKey | null, version: Version];

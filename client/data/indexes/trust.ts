@@ -23,7 +23,7 @@ import { encodeKey } from '../../keys/keys.ts';
 import { schemaVersionFor } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import type { OperationOptions } from '../../options.ts';
-import { knownStored, readCopy } from '../schemas/records.ts';
+import { knownStored, readCopy } from '../spaces/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { NEWEST, RangeFlag } from '../../wire/messages/range-messages.ts';
 import { Coverage } from './coverage.ts';
@@ -32,7 +32,7 @@ import { present, type Moment } from '../../ranges/instant.ts';
 import { asking } from '../../ranges/page-call.ts';
 import { Pager } from '../../ranges/pages.ts';
 import { readAt } from '../../ranges/point-read.ts';
-import { rowsOfSpace } from './scan.ts';
+import { rowsOfSpace } from '../spaces/scan.ts';
 
 /** Released clients have the same constant. */
 const trustMs = 1_000;

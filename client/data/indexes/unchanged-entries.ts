@@ -3,7 +3,7 @@ import type { Router } from '../../connection/routing.ts';
 import { writerOf } from '../schemas/handle-state.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import type { Stored } from '../../ranges/point-read.ts';
-import { knownRecord, recordFor } from '../schemas/records.ts';
+import { knownRecord, recordFor } from '../spaces/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { joinedAttempts } from '../../transaction/turn.ts';
 import { levelOfRenewals, type Value } from '../../wire/messages/transaction.ts';

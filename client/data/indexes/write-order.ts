@@ -8,7 +8,7 @@ import { encodeKey, type Key } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import type { TransactionOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
-import { knownRecord } from '../schemas/records.ts';
+import { knownRecord } from '../spaces/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
 import { knownAdmission } from '../schemas/admission.ts';

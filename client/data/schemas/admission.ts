@@ -10,7 +10,7 @@ import { requireCoverage } from '../indexes/trust.ts';
 import { present } from '../../ranges/instant.ts';
 import { routerOf } from '../../router-of.ts';
 import { indexesInForce, indexesToSample, outdated, requireCompatible, requireKept } from './compatibility.ts';
-import { knownRecord, readRecord, recordFor } from './records.ts';
+import { knownRecord, readRecord, recordFor } from '../spaces/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { indexesToMaintain } from '../indexes/built-indexes.ts';

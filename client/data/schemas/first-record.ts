@@ -5,7 +5,7 @@
  * space is checked again once nodes refuse such writes. Every versioned writer completes these steps before it writes.
  */
 import { pause } from '../../connection/retry.ts';
-import { claimsOf } from './space-claims.ts';
+import { claimsOf } from '../spaces/claims.ts';
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { droppingState, isBuiltState, isClosedState, type BuiltState, type ClosedState } from '../indexes/states.ts';
@@ -13,14 +13,14 @@ import { stateKeyOf } from '../../keys/indexes.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import { contentOfSpace, trustWaitMs } from '../indexes/trust.ts';
 import { present } from '../../ranges/instant.ts';
-import { entriesOfIndexes, rowsOfSpace } from '../indexes/scan.ts';
+import { entriesOfIndexes, rowsOfSpace } from '../spaces/scan.ts';
 import { routerOf } from '../../router-of.ts';
 import { finished, inForce } from './compatibility.ts';
-import { changeRecord, readRecord } from './records.ts';
+import { changeRecord, readRecord } from '../spaces/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
-import { publishStates, reserveNames } from '../tenants/records.ts';
+import { publishStates, reserveNames } from './tenant-records.ts';
 import { builtIndexes, readStates, wasBuilt } from '../indexes/built-indexes.ts';
 
 const firstWrite = { phase: 'first write', rows: 0 };

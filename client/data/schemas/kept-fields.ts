@@ -9,7 +9,7 @@ import type { Validator } from '../../keys/schema.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { convertedOf } from '../../keys/stored.ts';
 import { unclearFieldError, withUndeclaredFields, withUnknownFields } from './unknown-fields.ts';
-import { readRecord } from './records.ts';
+import { readRecord } from '../spaces/records.ts';
 import { withoutExpiry } from '../../wire/values/expiry.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import { warnUnlessDeclared } from './write-warnings.ts';

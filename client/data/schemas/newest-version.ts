@@ -10,7 +10,7 @@ import {
   type SpaceOptions,
 } from '../../keys/space.ts';
 import { deletedFunctions, requireCompatible, requireKept } from './compatibility.ts';
-import { readCopy, readRecord } from './records.ts';
+import { readCopy, readRecord } from '../spaces/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 
 const meansNoRecord = (error: unknown): boolean =>

@@ -1,11 +1,11 @@
 /** Removes the cause for which a node has refused a transaction with `space-outdated`, so that it can run again. */
 import { writerOf } from './handle-state.ts';
-import { claimsOf } from './space-claims.ts';
+import { claimsOf } from '../spaces/claims.ts';
 import { encodeKey, type Key } from '../../keys/keys.ts';
 import { schemaVersionFor, spaceNameOf, spaceOf, tenantSpaceNameOf, type SpaceDefinition } from '../../keys/space.ts';
 import { needsConversion, reencoded } from '../../keys/stored.ts';
 import { routerOf } from '../../router-of.ts';
-import { readCopy } from './records.ts';
+import { readCopy } from '../spaces/records.ts';
 import type { Footprint } from '../../transaction/footprint.ts';
 import { GetCall } from '../../transaction/single.ts';
 import type { Transaction } from '../../transaction/transaction.ts';

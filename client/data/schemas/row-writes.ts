@@ -2,7 +2,7 @@
 import type { Router } from '../../connection/routing.ts';
 import { writerOf } from './handle-state.ts';
 import { keepsFields, omissionOf } from './omitted-fields.ts';
-import { claimsOf } from './space-claims.ts';
+import { claimsOf } from '../spaces/claims.ts';
 import type { Key } from '../../keys/keys.ts';
 import { schemaVersionFor, spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { routerOf } from '../../router-of.ts';

@@ -6,9 +6,9 @@ import type { Router } from '../../connection/routing.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import { contentOfSpace } from '../indexes/trust.ts';
 import { present } from '../../ranges/instant.ts';
-import { rowsOfSpace } from '../indexes/scan.ts';
+import { rowsOfSpace } from '../spaces/scan.ts';
 import { oldestRowOf } from '../schemas/compatibility.ts';
-import { knownRecord, readRecord } from '../schemas/records.ts';
+import { knownRecord, readRecord } from '../spaces/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 
 export function conversionCheckOf(application: SpaceDefinition | undefined): SpaceDefinition['beforeTableLookup'] {

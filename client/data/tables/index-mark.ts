@@ -1,9 +1,9 @@
 /** The record of a versioned space says whether its table has indexes. Nodes then refuse the writers that do not know the table. */
 import type { OperationOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
-import { changeRecord } from '../schemas/records.ts';
+import { changeRecord } from '../spaces/records.ts';
 import type { Handle } from '../handle.ts';
-import { definitionKey, isMaintained, type TableDefinition } from './definition.ts';
+import { definitionKey, isMaintained, type TableDefinition } from '../spaces/table-definition.ts';
 
 /** Call it after a change of the table. It always writes the record, so that a slower call with an older definition must read again. */
 export async function markTableIndexes(db: Handle<unknown>, name: string, calls: OperationOptions = {}): Promise<void> {

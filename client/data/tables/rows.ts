@@ -5,7 +5,12 @@ import type { KeyPart, PlainPart } from '../../keys/key-parts.ts';
 import type { Parts, SpaceDefinition } from '../../keys/space.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { conversionCheckOf } from './conversion-check.ts';
-import { isMaintained, type IndexDefinition, type KeyAttribute, type TableDefinition } from './definition.ts';
+import {
+  isMaintained,
+  type IndexDefinition,
+  type KeyAttribute,
+  type TableDefinition,
+} from '../spaces/table-definition.ts';
 import { decimalOf, decimalOfParts, hasOnly, isWithinLimits, numberParts } from './numbers.ts';
 
 export type Fields = Record<string, unknown>;

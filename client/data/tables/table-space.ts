@@ -11,7 +11,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { hasChosenExpiry } from '../calls/expiry.ts';
 import type { Handle } from '../handle.ts';
-import { definitionKey, type TableDefinition } from './definition.ts';
+import { definitionKey, type TableDefinition } from '../spaces/table-definition.ts';
 import { expiryOf, own, partsOfValue, rowKey, setsExpiry, spaceOfTable } from './rows.ts';
 
 export interface TableSpace<Value, Input = Value> extends Space<Value, Input, string> {

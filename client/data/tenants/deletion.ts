@@ -4,7 +4,7 @@
  * The rows go first, because lookups skip an entry without a row, but would miss a row without its entries. Each step empties a span
  * of rows at one version. A row that is created later writes all of its entries, so exactly the entries up to that version are stale.
  */
-import { claimsOf } from '../schemas/space-claims.ts';
+import { claimsOf } from '../spaces/claims.ts';
 import { isEntryOf, targetOf } from '../../formats/index-entry.ts';
 import { spaceIdOf, spaceNameOfId, type SpaceRecord } from '../../formats/space-record.ts';
 import { globalEntryOf, indexNameOf, tenantMark, tenantSpaceIdOf } from '../../formats/tenant-keys.ts';
@@ -17,12 +17,12 @@ import { refuseUnknown, type OperationOptions } from '../../options.ts';
 import { reportingProgress } from '../../partial-work.ts';
 import { deleteOptionsOf, deletionProgress, type DeleteAllOptions } from '../../ranges/delete-all.ts';
 import { firstKeyIn } from '../../ranges/point-read.ts';
-import { scan, type StoredRow } from '../indexes/scan.ts';
+import { scan, type StoredRow } from '../spaces/scan.ts';
 import type { Conditions, Selector } from '../../ranges/selector.ts';
 import { inHalves, inParallel, inSlices } from '../../ranges/steps.ts';
 import { routerOf } from '../../router-of.ts';
 import { nameClash } from '../schemas/compatibility.ts';
-import { readCopy } from '../schemas/records.ts';
+import { readCopy } from '../spaces/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
@@ -31,7 +31,7 @@ import { untilDeadline } from '../calls/writes.ts';
 import type { Handle } from '../handle.ts';
 import { releaseGlobal } from '../indexes/global-entries.ts';
 import { firstWhere } from '../../wire/first-where.ts';
-import { reserveName } from './records.ts';
+import { reserveName } from '../schemas/tenant-records.ts';
 
 /** `timeoutMs` applies to each batch. */
 export interface EraseOptions extends OperationOptions {

@@ -7,7 +7,7 @@ import type { Parts, SpaceDefinition } from '../../keys/space.ts';
 import { definedTenants, selectedTenant, type SelectedTenant } from '../../keys/tenant-selector.ts';
 import type { Tenant } from '../../keys/tenant.ts';
 import { invalid } from '../../options.ts';
-import { TenantSpans } from './spans.ts';
+import { TenantSpans } from '../spaces/tenant-spans.ts';
 
 /**
  * Defines tenants, such as the customers of a service. All rows and index entries of one tenant are on one replica group.

@@ -1,6 +1,6 @@
 /** Reports the capacity that DynamoDB would charge for a request. Nothing is enforced. */
 import { z } from 'zod';
-import type { IndexDefinition } from '../../data/tables/definition.ts';
+import type { IndexDefinition } from '../../data/spaces/table-definition.ts';
 import { own } from '../../data/tables/rows.ts';
 import { isEqual, itemSize, type Item } from '../items/attributes.ts';
 import type { Table } from '../tables/table.ts';

@@ -3,7 +3,7 @@ import type { Index } from '../../keys/indexes.ts';
 import type { PlainPart } from '../../keys/key-parts.ts';
 import { encodeKey } from '../../keys/keys.ts';
 import { lookupBetween, type Parts } from '../../keys/space.ts';
-import type { IndexDefinition, KeySchema } from '../../data/tables/definition.ts';
+import type { IndexDefinition, KeySchema } from '../../data/spaces/table-definition.ts';
 import { rowKey } from '../../data/tables/rows.ts';
 import { select, type Conditions, type Selector } from '../../ranges/selector.ts';
 import { excerpt, invalidParameter, validationError } from '../api-error.ts';

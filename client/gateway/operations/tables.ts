@@ -1,7 +1,7 @@
 /** The operations on tables, their time to live and their tags. */
 import { z } from 'zod';
 import { stateKeyOf } from '../../keys/indexes.ts';
-import { definitionKey, tableList, type TableDefinition } from '../../data/tables/definition.ts';
+import { definitionKey, tableList, type TableDefinition } from '../../data/spaces/table-definition.ts';
 import { setsExpiry, spaceOfTable } from '../../data/tables/rows.ts';
 import type { Transaction } from '../../transaction-api.ts';
 import { isNameOfTenants } from '../../data/schemas/newest-version.ts';

@@ -6,8 +6,8 @@ import { InputError } from '../../cli/exit-codes.ts';
 import type { Terminal } from '../../cli/output/terminal.ts';
 import type { Database } from '../../database.ts';
 import { spaceFrom, type SpaceDefinition } from '../../keys/space.ts';
-import type { AnySpace } from '../../data/indexes/reindex.ts';
-import { definitionKey, type TableDefinition } from '../../data/tables/definition.ts';
+import type { AnySpace } from '../../data/passes/reindex.ts';
+import { definitionKey, type TableDefinition } from '../../data/spaces/table-definition.ts';
 import { Table } from '../tables/table.ts';
 import { unknownIndexOf } from '../tables/unknown-indexes.ts';
 

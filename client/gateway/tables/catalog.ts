@@ -1,6 +1,6 @@
 /** Finds tables by name, with a cache for each database handle. */
 import { decodeOf } from '../../keys/stored.ts';
-import { definitionKey, type TableDefinition } from '../../data/tables/definition.ts';
+import { definitionKey, type TableDefinition } from '../../data/spaces/table-definition.ts';
 import type { Transaction } from '../../transaction-api.ts';
 import { forgetUse } from '../../data/indexes/warnings.ts';
 import { routerOf } from '../../router-of.ts';

@@ -1,7 +1,7 @@
 /** Validates CreateTable and UpdateTable, and turns them into definitions. */
 import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
-import type { Billing, IndexDefinition, KeySchema, TableDefinition } from '../../data/tables/definition.ts';
+import type { Billing, IndexDefinition, KeySchema, TableDefinition } from '../../data/spaces/table-definition.ts';
 import { ApiError, invalidParameter, validationError } from '../api-error.ts';
 import { attributeName, listOf, newName, tableName, textOf } from '../shapes.ts';
 import { attributeTypesOf } from './description.ts';

@@ -1,5 +1,5 @@
 /** The description of a table in responses. */
-import type { IndexDefinition, KeySchema, TableDefinition, Throughput } from '../../data/tables/definition.ts';
+import type { IndexDefinition, KeySchema, TableDefinition, Throughput } from '../../data/spaces/table-definition.ts';
 import type { Selector } from '../../ranges/selector.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';

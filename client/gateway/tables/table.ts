@@ -9,7 +9,7 @@ import {
   type Parts,
   type SpaceDefinition,
 } from '../../keys/space.ts';
-import type { IndexDefinition, KeyAttribute, TableDefinition } from '../../data/tables/definition.ts';
+import type { IndexDefinition, KeyAttribute, TableDefinition } from '../../data/spaces/table-definition.ts';
 import { numberParts } from '../../data/tables/numbers.ts';
 import { fieldsOf, keyValuesOf, own, rowKey, spaceOfTable } from '../../data/tables/rows.ts';
 import type { Conditions } from '../../ranges/selector.ts';

@@ -1,6 +1,6 @@
 /** The spaces and steps that the scripted lookups share. */
 import assert from 'node:assert/strict';
-import { claimsOf } from '../../../client/data/schemas/space-claims.ts';
+import { claimsOf } from '../../../client/data/spaces/claims.ts';
 import {
   featurePrefix,
   space,

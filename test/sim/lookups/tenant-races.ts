@@ -3,7 +3,7 @@ import { tenant, type Database, type Transaction } from '../../../client/index.t
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { readAt } from '../../../client/ranges/point-read.ts';
 import { routerOf } from '../../../client/router-of.ts';
-import { readCopy } from '../../../client/data/schemas/records.ts';
+import { readCopy } from '../../../client/data/spaces/records.ts';
 import { ticksPerMs } from '../../../client/wire/instants.ts';
 import { simulate } from '../../../node/testing/index.ts';
 

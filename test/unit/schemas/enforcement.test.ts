@@ -5,7 +5,7 @@ import { spaceIdOf, spaceRowKey } from '../../../client/formats/space-record.ts'
 import { featureFamily } from '../../../client/keys/feature-keys.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { routerOf } from '../../../client/router-of.ts';
-import { changeRecord, readRecord } from '../../../client/data/schemas/records.ts';
+import { changeRecord, readRecord } from '../../../client/data/spaces/records.ts';
 import { withSchemaVersion } from '../../../client/wire/values/schema-version.ts';
 import { encodeValue } from '../../../client/wire/values/values.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';

@@ -1,9 +1,9 @@
 /** A migration writes only the rows and entries that change, and still leaves every index exact. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { claimsOf } from '../../../client/data/schemas/space-claims.ts';
+import { claimsOf } from '../../../client/data/spaces/claims.ts';
 import { featurePrefix, space, tenant } from '../../../client/index.ts';
-import { IndexComparison } from '../../../client/data/schemas/migration/index-comparison.ts';
+import { IndexComparison } from '../../../client/data/passes/index-comparison.ts';
 import { run } from './programs.ts';
 
 const ids = Array.from({ length: 30 }, (_, id) => id);

@@ -11,7 +11,7 @@ import { tenantMark } from '../../../client/formats/tenant-keys.ts';
 import { featurePrefix, queue, tenant } from '../../../client/index.ts';
 import { featureFamily } from '../../../client/keys/feature-keys.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
-import { readRecord } from '../../../client/data/schemas/records.ts';
+import { readRecord } from '../../../client/data/spaces/records.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { AuthenticatedClient } from '../../../node/access/authenticated-client.ts';

@@ -60,7 +60,7 @@ export const tenantBugs: readonly PlantedBug[] = [
     wrong: 'A migration cleans and drops only global entries.',
     patches: [
       {
-        module: 'client/data/indexes/scan.ts',
+        module: 'client/data/spaces/scan.ts',
         in: 'entriesOfIndexes',
         find: '$tenant === undefined',
         replace: '$tenant === undefined || Boolean(1)',

@@ -4,7 +4,7 @@
  */
 import { featureFamily } from '../../keys/feature-keys.ts';
 import type { EncodedKey, KeyPart } from '../../keys/keys.ts';
-import type { StoredRow } from '../indexes/scan.ts';
+import type { StoredRow } from '../spaces/scan.ts';
 
 export interface Progress {
   readonly version: number;

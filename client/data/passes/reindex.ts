@@ -1,32 +1,32 @@
 /** Builds, verifies and repairs the indexes of a space. */
 import { pause } from '../../connection/retry.ts';
 import type { Router } from '../../connection/routing.ts';
-import { claimsOf } from '../schemas/space-claims.ts';
+import { claimsOf } from '../spaces/claims.ts';
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { asking } from '../../ranges/page-call.ts';
 import { readMany } from '../../ranges/read-many.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { withFixedExpiry } from '../../wire/values/expiry.ts';
-import { builtState, droppingState, isClosedState, type DefinedIndex } from './states.ts';
+import { builtState, droppingState, isClosedState, type DefinedIndex } from '../indexes/states.ts';
 import { stateKeyOf } from '../../keys/indexes.ts';
 import type { KeyPart } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { flagOf, invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
 import { reportingProgress } from '../../partial-work.ts';
-import { notBuilt, trustWaitMs } from './trust.ts';
-import { forgetPlainWrites, forgetUse, noteUse } from './warnings.ts';
+import { notBuilt, trustWaitMs } from '../indexes/trust.ts';
+import { forgetPlainWrites, forgetUse, noteUse } from '../indexes/warnings.ts';
 import { present } from '../../ranges/instant.ts';
 import { marksOf } from '../../ranges/marks.ts';
-import { entriesOfIndex, entriesOfIndexes, rowsOfSpace, scan } from './scan.ts';
+import { entriesOfIndex, entriesOfIndexes, rowsOfSpace, scan } from '../spaces/scan.ts';
 import { routerOf } from '../../router-of.ts';
 import { requireCompatible } from '../schemas/compatibility.ts';
-import { readRecord } from '../schemas/records.ts';
+import { readRecord } from '../spaces/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
-import { publishStates } from '../tenants/records.ts';
-import { entriesPlan, removeStale, repairRows, staleAmong, type Job } from './passes.ts';
+import { publishStates } from '../schemas/tenant-records.ts';
+import { entriesPlan, removeStale, repairRows, staleAmong, type Job } from './repair.ts';
 
 export interface Reindexed {
   /** The rows that were checked. */

@@ -14,12 +14,12 @@ import type { SpaceDefinition } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import { pause } from '../../connection/retry.ts';
 import type { OperationOptions } from '../../options.ts';
-import { warnOfFunction } from './warnings.ts';
+import { warnOfFunction } from '../indexes/warnings.ts';
 import type { Moment } from '../../ranges/instant.ts';
 import { asking } from '../../ranges/page-call.ts';
 import type { Stored } from '../../ranges/point-read.ts';
 import { readEach, readMany } from '../../ranges/read-many.ts';
-import type { ScannedPage, StoredRow } from './scan.ts';
+import type { ScannedPage, StoredRow } from '../spaces/scan.ts';
 import { inHalves, inParallel, inSlices } from '../../ranges/steps.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
@@ -27,8 +27,8 @@ import { DtpError } from '../../wire/errors.ts';
 import { limits } from '../../wire/limits.ts';
 import { dueMsOf, withFixedExpiry } from '../../wire/values/expiry.ts';
 import type { Handle } from '../handle.ts';
-import { entryValue, storedEntriesOf, type Entries } from './entries.ts';
-import { Claims, requireFree } from './unique.ts';
+import { entryValue, storedEntriesOf, type Entries } from '../indexes/entries.ts';
+import { Claims, requireFree } from '../indexes/unique.ts';
 
 export interface RowPlan {
   readonly row: StoredRow;

@@ -6,27 +6,27 @@
  * is compared with the rows and repaired. Each commit names its schema version, so the nodes stop a migration that a higher version has
  * superseded.
  */
-import { pause } from '../../../connection/retry.ts';
-import type { Router } from '../../../connection/routing.ts';
-import { claimsOf } from '../space-claims.ts';
-import { withFields, type SpaceRecord } from '../../../formats/space-record.ts';
-import { inspect } from '../../../inspect.ts';
-import { acceptedAs, fieldNameOf } from '../../../keys/field-paths.ts';
-import { fieldsTextOf } from '../omitted-fields.ts';
-import { builtState, isClosedState, serves } from '../../indexes/states.ts';
-import { stateKeyOf, type Index, type TenantFamily } from '../../../keys/indexes.ts';
-import { decodeParts } from '../../../keys/key-parts.ts';
-import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../../../keys/space.ts';
-import type { Handle } from '../../handle.ts';
-import { entriesPlan, type Job } from '../../indexes/passes.ts';
-import { definitionKey } from '../../tables/definition.ts';
-import { markTableIndexes } from '../../tables/index-mark.ts';
-import { finishErasure } from '../../tenants/deletion.ts';
-import { publishStates } from '../../tenants/records.ts';
-import type { OperationOptions } from '../../../options.ts';
-import { trustWaitMs } from '../../indexes/trust.ts';
-import { forgetPlainWrites, forgetUse } from '../../indexes/warnings.ts';
-import { isUnchanged, marksOf } from '../../../ranges/marks.ts';
+import { pause } from '../../connection/retry.ts';
+import type { Router } from '../../connection/routing.ts';
+import { claimsOf } from '../spaces/claims.ts';
+import { withFields, type SpaceRecord } from '../../formats/space-record.ts';
+import { inspect } from '../../inspect.ts';
+import { acceptedAs, fieldNameOf } from '../../keys/field-paths.ts';
+import { fieldsTextOf } from '../schemas/omitted-fields.ts';
+import { builtState, isClosedState, serves } from '../indexes/states.ts';
+import { stateKeyOf, type Index, type TenantFamily } from '../../keys/indexes.ts';
+import { decodeParts } from '../../keys/key-parts.ts';
+import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
+import type { Handle } from '../handle.ts';
+import { entriesPlan, type Job } from './repair.ts';
+import { definitionKey } from '../spaces/table-definition.ts';
+import { markTableIndexes } from '../tables/index-mark.ts';
+import { finishErasure } from '../tenants/deletion.ts';
+import { publishStates } from '../schemas/tenant-records.ts';
+import type { OperationOptions } from '../../options.ts';
+import { trustWaitMs } from '../indexes/trust.ts';
+import { forgetPlainWrites, forgetUse } from '../indexes/warnings.ts';
+import { isUnchanged, marksOf } from '../../ranges/marks.ts';
 import {
   entriesOfIndexes,
   rowsOfSpace,
@@ -34,23 +34,23 @@ import {
   type ScannedPage,
   type ScanOptions,
   type StoredRow,
-} from '../../indexes/scan.ts';
-import type { Scanned } from '../../../ranges/selector.ts';
-import { inHalves, inParallel, inSlices } from '../../../ranges/steps.ts';
-import { routerOf } from '../../../router-of.ts';
-import type { Transaction, VersionedValue } from '../../../transaction/transaction.ts';
-import { DtpError } from '../../../wire/errors.ts';
-import { endOfKeys } from '../../../wire/placement/key-range.ts';
-import { finished, inForce, requireCompatible } from '../compatibility.ts';
+} from '../spaces/scan.ts';
+import type { Scanned } from '../../ranges/selector.ts';
+import { inHalves, inParallel, inSlices } from '../../ranges/steps.ts';
+import { routerOf } from '../../router-of.ts';
+import type { Transaction, VersionedValue } from '../../transaction/transaction.ts';
+import { DtpError } from '../../wire/errors.ts';
+import { endOfKeys } from '../../wire/placement/key-range.ts';
+import { finished, inForce, requireCompatible } from '../schemas/compatibility.ts';
 import { droppedFieldError, refusalOf, RowCheck, type ExactIndexes } from './check-rows.ts';
-import { behind, keyAfter, progressKeyOf, type Progress } from '../migration-progress.ts';
-import type { Migrated, MigrateProgress } from './types.ts';
-import { isRecorded, recordIfEmpty } from '../first-record.ts';
-import { changeRecord, readRecord } from '../records.ts';
+import { behind, keyAfter, progressKeyOf, type Progress } from './migration-progress.ts';
+import type { Migrated, MigrateProgress } from './migration-types.ts';
+import { isRecorded, recordIfEmpty } from '../schemas/first-record.ts';
+import { changeRecord, readRecord } from '../spaces/records.ts';
 import { IndexComparison, repairIndexes } from './index-comparison.ts';
 import { rewriteRows, type RewriteJob } from './rewrite-rows.ts';
 import { planOf, type MigrationPlan } from './row-plans.ts';
-import { closeIndexes, hasIndex, isMigrated, removedIndexes, statesIn, type States } from './states.ts';
+import { closeIndexes, hasIndex, isMigrated, removedIndexes, statesIn, type States } from './index-changes.ts';
 import { targetOf, type Target } from './target.ts';
 
 export type StepProgress = Omit<MigrateProgress, 'space'>;

@@ -2,7 +2,7 @@
  * Finds repeated values in bounded memory, by their hashes. If there are too many for one pass, each pass takes a range of the
  * hashes.
  */
-import { xxh32 } from '../../../wire/placement/xxh32.ts';
+import { xxh32 } from '../../wire/placement/xxh32.ts';
 
 /** Eight bytes each. */
 const hashesMax = 2 ** 24;

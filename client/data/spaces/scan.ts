@@ -17,7 +17,7 @@ import { present, type Moment } from '../../ranges/instant.ts';
 import { asking } from '../../ranges/page-call.ts';
 import { Pager, restOf } from '../../ranges/pages.ts';
 import { isEmpty, selectionOf, type Scanned, type Selector } from '../../ranges/selector.ts';
-import { TenantSpans } from '../tenants/spans.ts';
+import { TenantSpans } from './tenant-spans.ts';
 
 export interface StoredRow {
   readonly key: EncodedKey;

@@ -1,13 +1,13 @@
 /** If a space is also a table of the gateway, the rewritten rows need their entries in the table's indexes. */
-import { inspect } from '../../../inspect.ts';
-import type { SpaceDefinition } from '../../../keys/space.ts';
-import type { Handle } from '../../handle.ts';
-import { definitionKey, type TableDefinition } from '../../tables/definition.ts';
-import { spaceOfTable } from '../../tables/rows.ts';
-import type { OperationOptions } from '../../../options.ts';
-import { DtpError } from '../../../wire/errors.ts';
-import type { Version } from '../../../wire/messages/transaction.ts';
-import { hasIndex, readStates } from './states.ts';
+import { inspect } from '../../inspect.ts';
+import type { SpaceDefinition } from '../../keys/space.ts';
+import type { Handle } from '../handle.ts';
+import { definitionKey, type TableDefinition } from '../spaces/table-definition.ts';
+import { spaceOfTable } from '../tables/rows.ts';
+import type { OperationOptions } from '../../options.ts';
+import { DtpError } from '../../wire/errors.ts';
+import type { Version } from '../../wire/messages/transaction.ts';
+import { hasIndex, readStates } from './index-changes.ts';
 
 export interface Target {
   /** With the indexes of the table. */

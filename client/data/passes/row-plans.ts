@@ -1,24 +1,24 @@
 /** Computes the new value and the index entries of one stored row in a migration. */
 import { isDeepStrictEqual } from 'node:util';
-import { undeclaredFields } from '../../../formats/declared-fields.ts';
-import { withSequenceMarkOf } from '../../../formats/sequence-mark.ts';
-import { inspect } from '../../../inspect.ts';
-import { expiringLike } from '../../../keys/expiring.ts';
-import type { FieldPath } from '../../../keys/field-paths.ts';
-import { without } from '../omitted-fields.ts';
-import { decodeParts } from '../../../keys/key-parts.ts';
-import type { EncodedKey } from '../../../keys/keys.ts';
-import { inSpace, schemaVersionFor, type SpaceDefinition } from '../../../keys/space.ts';
-import { decodeOf, encodeFor, strippedFieldsOf } from '../../../keys/stored.ts';
-import { entriesOfValue, storedEntriesOf, type Entries } from '../../indexes/entries.ts';
-import type { RowPlan } from '../../indexes/passes.ts';
-import type { StoredRow } from '../../indexes/scan.ts';
-import { DtpError } from '../../../wire/errors.ts';
-import { limits } from '../../../wire/limits.ts';
-import type { Value } from '../../../wire/messages/transaction.ts';
-import { withoutExpiry } from '../../../wire/values/expiry.ts';
-import { areCompatible, schemaVersionOf, withSchemaVersion } from '../../../wire/values/schema-version.ts';
-import { decodeValue } from '../../../wire/values/values.ts';
+import { undeclaredFields } from '../../formats/declared-fields.ts';
+import { withSequenceMarkOf } from '../../formats/sequence-mark.ts';
+import { inspect } from '../../inspect.ts';
+import { expiringLike } from '../../keys/expiring.ts';
+import type { FieldPath } from '../../keys/field-paths.ts';
+import { without } from '../schemas/omitted-fields.ts';
+import { decodeParts } from '../../keys/key-parts.ts';
+import type { EncodedKey } from '../../keys/keys.ts';
+import { inSpace, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
+import { decodeOf, encodeFor, strippedFieldsOf } from '../../keys/stored.ts';
+import { entriesOfValue, storedEntriesOf, type Entries } from '../indexes/entries.ts';
+import type { RowPlan } from './repair.ts';
+import type { StoredRow } from '../spaces/scan.ts';
+import { DtpError } from '../../wire/errors.ts';
+import { limits } from '../../wire/limits.ts';
+import type { Value } from '../../wire/messages/transaction.ts';
+import { withoutExpiry } from '../../wire/values/expiry.ts';
+import { areCompatible, schemaVersionOf, withSchemaVersion } from '../../wire/values/schema-version.ts';
+import { decodeValue } from '../../wire/values/values.ts';
 
 export interface MigrationPlan extends RowPlan {
   /** Undefined if the row stays as it is. */

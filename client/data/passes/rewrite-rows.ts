@@ -1,13 +1,13 @@
 /** The pass of a migration over the rows. It writes those whose value changes, and the entries of new indexes. */
-import type { IndexEntry } from '../../../keys/indexes.ts';
-import { decodeParts } from '../../../keys/key-parts.ts';
-import type { EncodedKey } from '../../../keys/keys.ts';
-import { entryValue } from '../../indexes/entries.ts';
-import { rowIn, stepsOf, type Job } from '../../indexes/passes.ts';
-import { Claims, requireFree } from '../../indexes/unique.ts';
-import type { StoredRow } from '../../indexes/scan.ts';
-import { inHalves, inParallel } from '../../../ranges/steps.ts';
-import type { Transaction } from '../../../transaction/transaction.ts';
+import type { IndexEntry } from '../../keys/indexes.ts';
+import { decodeParts } from '../../keys/key-parts.ts';
+import type { EncodedKey } from '../../keys/keys.ts';
+import { entryValue } from '../indexes/entries.ts';
+import { rowIn, stepsOf, type Job } from './repair.ts';
+import { Claims, requireFree } from '../indexes/unique.ts';
+import type { StoredRow } from '../spaces/scan.ts';
+import { inHalves, inParallel } from '../../ranges/steps.ts';
+import type { Transaction } from '../../transaction/transaction.ts';
 import type { MigrationPlan } from './row-plans.ts';
 
 export interface RewriteJob extends Job {

@@ -3,7 +3,7 @@ import { NodeCall } from '../../admin/node-call.ts';
 import { retryRequest } from '../../connection/retry-request.ts';
 import type { Peer } from '../../connection/peer.ts';
 import type { Router } from '../../connection/routing.ts';
-import { schemaStateOf, type Known, type Stored } from './handle-state.ts';
+import { schemaStateOf, type Known, type Stored } from '../schemas/handle-state.ts';
 import {
   decodeSpaceRecord,
   encodeSpaceRecord,

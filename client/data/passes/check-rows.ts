@@ -1,16 +1,16 @@
 /** Tries a migration on all rows without writing. It is the whole of `dryRun`, and the first step of a real migration. */
-import { namesField, type Shape } from '../../../formats/declared-fields.ts';
-import { recordedShape } from '../../../formats/space-record.ts';
-import { inspect } from '../../../inspect.ts';
-import { acceptedAs, fieldNameOf } from '../../../keys/field-paths.ts';
-import { serves } from '../../indexes/states.ts';
-import type { Index, IndexEntry } from '../../../keys/indexes.ts';
-import { decodeParts } from '../../../keys/key-parts.ts';
-import type { EncodedKey } from '../../../keys/keys.ts';
-import { schemaVersionFor, type SpaceDefinition } from '../../../keys/space.ts';
-import type { Handle } from '../../handle.ts';
-import type { OperationOptions } from '../../../options.ts';
-import { marksOf, type Mark } from '../../../ranges/marks.ts';
+import { namesField, type Shape } from '../../formats/declared-fields.ts';
+import { recordedShape } from '../../formats/space-record.ts';
+import { inspect } from '../../inspect.ts';
+import { acceptedAs, fieldNameOf } from '../../keys/field-paths.ts';
+import { serves } from '../indexes/states.ts';
+import type { Index, IndexEntry } from '../../keys/indexes.ts';
+import { decodeParts } from '../../keys/key-parts.ts';
+import type { EncodedKey } from '../../keys/keys.ts';
+import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
+import type { Handle } from '../handle.ts';
+import type { OperationOptions } from '../../options.ts';
+import { marksOf, type Mark } from '../../ranges/marks.ts';
 import {
   entriesOfIndexes,
   rowsOfSpace,
@@ -18,17 +18,17 @@ import {
   type ScannedPage,
   type ScanOptions,
   type StoredRow,
-} from '../../indexes/scan.ts';
-import type { Scanned } from '../../../ranges/selector.ts';
-import { inParallel } from '../../../ranges/steps.ts';
-import { routerOf } from '../../../router-of.ts';
-import { DtpError } from '../../../wire/errors.ts';
-import { readRecord } from '../records.ts';
+} from '../spaces/scan.ts';
+import type { Scanned } from '../../ranges/selector.ts';
+import { inParallel } from '../../ranges/steps.ts';
+import { routerOf } from '../../router-of.ts';
+import { DtpError } from '../../wire/errors.ts';
+import { readRecord } from '../spaces/records.ts';
 import { hashOf, RepeatedHashes } from './duplicates.ts';
 import { IndexComparison, type Pages } from './index-comparison.ts';
-import type { DroppedField, DuplicateValue, FailingRow, MigrationCheck } from './types.ts';
+import type { DroppedField, DuplicateValue, FailingRow, MigrationCheck } from './migration-types.ts';
 import { entriesIfKnown, planOf, type MigrationPlan } from './row-plans.ts';
-import { readStates, removedIndexes } from './states.ts';
+import { readStates, removedIndexes } from './index-changes.ts';
 
 export interface CheckOptions {
   readonly calls: OperationOptions;

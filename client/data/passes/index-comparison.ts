@@ -6,33 +6,19 @@
  * the scans. docs/how-features-work.md explains why such a write cannot hide a difference.
  */
 import { hash } from 'node:crypto';
-import { isBuiltState } from '../../indexes/states.ts';
-import { rowKeyIn, type Index } from '../../../keys/indexes.ts';
-import { decodeParts } from '../../../keys/key-parts.ts';
-import type { EncodedKey } from '../../../keys/keys.ts';
-import { decodeOf } from '../../../keys/stored.ts';
-import type { Entries } from '../../indexes/entries.ts';
-import {
-  entriesPlan,
-  removeStale,
-  repairRows,
-  staleAmong,
-  type Job,
-  type RowPlan,
-  type StaleEntry,
-} from '../../indexes/passes.ts';
-import { firstMissedOf } from '../../indexes/coverage.ts';
-import {
-  entriesOfIndexes,
-  rowsOfSpace,
-  type ScannedPage,
-  type ScanOptions,
-  type StoredRow,
-} from '../../indexes/scan.ts';
-import type { Scanned } from '../../../ranges/selector.ts';
-import { routerOf } from '../../../router-of.ts';
-import { xxh32 } from '../../../wire/placement/xxh32.ts';
-import { dueMsOf } from '../../../wire/values/expiry.ts';
+import { isBuiltState } from '../indexes/states.ts';
+import { rowKeyIn, type Index } from '../../keys/indexes.ts';
+import { decodeParts } from '../../keys/key-parts.ts';
+import type { EncodedKey } from '../../keys/keys.ts';
+import { decodeOf } from '../../keys/stored.ts';
+import type { Entries } from '../indexes/entries.ts';
+import { entriesPlan, removeStale, repairRows, staleAmong, type Job, type RowPlan, type StaleEntry } from './repair.ts';
+import { firstMissedOf } from '../indexes/coverage.ts';
+import { entriesOfIndexes, rowsOfSpace, type ScannedPage, type ScanOptions, type StoredRow } from '../spaces/scan.ts';
+import type { Scanned } from '../../ranges/selector.ts';
+import { routerOf } from '../../router-of.ts';
+import { xxh32 } from '../../wire/placement/xxh32.ts';
+import { dueMsOf } from '../../wire/values/expiry.ts';
 import { entriesIfKnown } from './row-plans.ts';
 
 export type Pages = (selectors: Scanned[], options?: ScanOptions) => AsyncIterable<ScannedPage>;

@@ -1,18 +1,18 @@
 /** Reads and changes the states of all indexes of a space. */
-import type { SpaceRecord } from '../../../formats/space-record.ts';
-import { featureFamily } from '../../../keys/feature-keys.ts';
-import { isClosedState, isConfirmed, type ClosedState } from '../../indexes/states.ts';
-import { stateKeyOf } from '../../../keys/indexes.ts';
-import { decodeParts } from '../../../keys/key-parts.ts';
-import { schemaVersionFor, type SpaceDefinition } from '../../../keys/space.ts';
-import type { OperationOptions } from '../../../options.ts';
-import { firstKeyIn } from '../../../ranges/point-read.ts';
-import type { Row } from '../../../ranges/rows.ts';
-import { entriesOfIndex } from '../../indexes/scan.ts';
-import { select, type Selector } from '../../../ranges/selector.ts';
-import { routerOf } from '../../../router-of.ts';
-import type { Transaction } from '../../../transaction/transaction.ts';
-import type { Handle } from '../../handle.ts';
+import type { SpaceRecord } from '../../formats/space-record.ts';
+import { featureFamily } from '../../keys/feature-keys.ts';
+import { isClosedState, isConfirmed, type ClosedState } from '../indexes/states.ts';
+import { stateKeyOf } from '../../keys/indexes.ts';
+import { decodeParts } from '../../keys/key-parts.ts';
+import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
+import type { OperationOptions } from '../../options.ts';
+import { firstKeyIn } from '../../ranges/point-read.ts';
+import type { Row } from '../../ranges/rows.ts';
+import { entriesOfIndex } from '../spaces/scan.ts';
+import { select, type Selector } from '../../ranges/selector.ts';
+import { routerOf } from '../../router-of.ts';
+import type { Transaction } from '../../transaction/transaction.ts';
+import type { Handle } from '../handle.ts';
 
 /** By the name of the index. */
 export type States = ReadonlyMap<string, unknown>;

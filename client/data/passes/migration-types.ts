@@ -1,6 +1,6 @@
 /** The options and results of `db.migrate`. */
-import type { KeyPart } from '../../../keys/keys.ts';
-import type { OperationOptions } from '../../../options.ts';
+import type { KeyPart } from '../../keys/keys.ts';
+import type { OperationOptions } from '../../options.ts';
 
 /** `timeoutMs` applies to each step. */
 export interface MigrateOptions extends OperationOptions {

@@ -1,21 +1,21 @@
 /** `db.migrate`: checks its arguments, and decides between a dry run, a migration and nothing. */
-import { inspect } from '../../../inspect.ts';
-import { spaceOf, type SpaceDefinition } from '../../../keys/space.ts';
-import type { Handle } from '../../handle.ts';
-import { requireSamples } from '../../indexes/entry-check.ts';
-import type { AnySpace } from '../../indexes/reindex.ts';
-import { reserveNames } from '../../tenants/records.ts';
-import { checkOptions, flagOf, invalid } from '../../../options.ts';
-import { reportingProgress } from '../../../partial-work.ts';
-import { routerOf } from '../../../router-of.ts';
-import { DtpError } from '../../../wire/errors.ts';
-import { indexesToSample, requireCompatible } from '../compatibility.ts';
-import { readRecord } from '../records.ts';
+import { inspect } from '../../inspect.ts';
+import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
+import type { Handle } from '../handle.ts';
+import { requireSamples } from '../indexes/entry-check.ts';
+import type { AnySpace } from './reindex.ts';
+import { reserveNames } from '../schemas/tenant-records.ts';
+import { checkOptions, flagOf, invalid } from '../../options.ts';
+import { reportingProgress } from '../../partial-work.ts';
+import { routerOf } from '../../router-of.ts';
+import { DtpError } from '../../wire/errors.ts';
+import { indexesToSample, requireCompatible } from '../schemas/compatibility.ts';
+import { readRecord } from '../spaces/records.ts';
 import { RowCheck } from './check-rows.ts';
 import { Migration, type StepProgress } from './migration.ts';
-import { isMigrated } from './states.ts';
+import { isMigrated } from './index-changes.ts';
 import { targetOf } from './target.ts';
-import type { Migrated, MigrateOptions } from './types.ts';
+import type { Migrated, MigrateOptions } from './migration-types.ts';
 
 const optionNames: Record<keyof MigrateOptions, true> = {
   dryRun: true,
