@@ -48,6 +48,19 @@ describe('an object in place of a value', () => {
   });
 });
 
+it.each([
+  [undefined, /has no value/],
+  [null, /No lookup finds a field that is null/],
+  [new Date(Number.NaN), /has no time value/],
+  [Number.NaN, /no place among numbers/],
+  [{}, /or Uint8Array\.$/],
+  [['a'], /one element at a time/],
+  [new Set(), /one element at a time/],
+])('a lookup of %o is refused for its own reason', (value, reason) => {
+  expect(() => user.by.token.equals(value)).toThrow(reason);
+  expect(() => user.by.place.range(value, { start: 1 })).toThrow(reason);
+});
+
 describe('a bound of another type', () => {
   it('selects only values of its own type in an index', async () => {
     await run(async ({ db }) => {

@@ -80,7 +80,8 @@ describe('an index', () => {
       await db.delete(['seat', 5]);
       const found = [];
       for (const parts of [['a'], ['a', 1], ['b'], ['stale'], ['deleted'], ['absent'], [], ['a', { after: 0 }]]) {
-        const lookup = parts.length === 0 ? seat.by.place.range() : seat.by.place.equals(...parts);
+        const isRange = parts.length === 0 || typeof parts.at(-1) === 'object';
+        const lookup = seat.by.place[isRange ? 'range' : 'equals'](...parts);
         const row = await db.first(lookup);
         expect(row).toEqual((await db.list(lookup).toArray())[0]);
         found.push(row?.key[1]);
