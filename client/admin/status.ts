@@ -30,6 +30,8 @@ export interface NodeLevel {
   readonly heldBackBy: readonly string[];
   /** The time until the cluster's level rises automatically; null if it is held back or already the highest. */
   readonly risesInMs: number | null;
+  /** The time since this node last had a client of 0.7.0 or earlier, or 0 if it has one now. Present while that delays the level. */
+  readonly olderClientAgoMs?: number;
 }
 
 /** The status of one node, or the reason why it is unavailable. */

@@ -1,6 +1,6 @@
 /**
  * The state of an upgrade: the feature level that each node supports, and the one that the cluster uses. The cluster's
- * level rises automatically once all nodes have supported a higher one for a day. Until then a rollback is possible.
+ * level rises automatically once all nodes have supported a higher one for a day, without older clients. Until then a rollback is possible.
  */
 import { NodeCall } from './node-call.ts';
 import type { NodeStatus } from './status.ts';
@@ -31,7 +31,9 @@ export interface Upgrade {
    * starting.
    */
   readonly heldBackBy: readonly string[];
-  /** The time until the level rises automatically; null if it is held back or already the highest. */
+  /** Nodes that have had a client of 0.7.0 or earlier within the last day. That delays only the automatic rise. */
+  readonly olderClientsAt: readonly string[];
+  /** The least time until the level rises automatically; null if it is held back or already the highest. */
   readonly risesInMs: number | null;
 }
 
@@ -39,11 +41,12 @@ export interface Upgrade {
 export function upgradeIn(nodes: readonly NodeStatus[]): Upgrade {
   const releases = nodes.map(releaseOf);
   const levels = releases.flatMap(({ level }) => level ?? []);
-  if (levels.length === 0) return { nodes: releases, level: null, levelMax: null, heldBackBy: [], risesInMs: null };
+  if (levels.length === 0) return { nodes: releases, level: null, levelMax: null, heldBackBy: [], olderClientsAt: [], risesInMs: null };
   const levelMax = Math.max(...levels);
   const level = Math.max(firstRelease.level, ...nodes.map((node) => node.level?.cluster ?? 0));
   const { heldBackBy = [], risesInMs = null } = (level < levelMax && nearestTo(levelMax, nodes)?.level) || {};
-  return { nodes: releases, level, levelMax, heldBackBy, risesInMs };
+  const waiting = level < levelMax ? nodes.filter((node) => node.level?.olderClientAgoMs !== undefined) : [];
+  return { nodes: releases, level, levelMax, heldBackBy, olderClientsAt: waiting.map(({ id }) => id), risesInMs };
 }
 
 function releaseOf({ id, reachable, version, level }: NodeStatus): NodeRelease {

@@ -19,6 +19,8 @@ import type { Storage } from './supervisor.ts';
 
 /** Discarding history would only fill the memory with removals. */
 const history = { windowMs: historyLimits.windowMs.most, bytesMax: historyLimits.bytesMax.most };
+/** A level that rose only in memory would be reported to clients and written into backups. */
+const upgrade = { settleMs: Number.POSITIVE_INFINITY };
 /** A greater lead comes from a wrong clock, which cannot be waited for. */
 const leadMsMax = 2_000;
 
@@ -31,7 +33,7 @@ export async function startReadOnly(
 ): ReturnType<Storage['start']> {
   const directory = nodeDirectoryOf(location);
   const read = (): Pick<HostOptions, 'config' | 'encryption'> & { disk: ReadOnlyDisk } => {
-    const config = { ...configure(), history, audit: null };
+    const config = { ...configure(), history, upgrade, audit: null };
     const encryption = keys.openToRead();
     return { config, encryption, disk: new ReadOnlyDisk(directory, encryption?.cipher) };
   };

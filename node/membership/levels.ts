@@ -5,13 +5,17 @@
  * day, so until then an upgrade can be rolled back. The node that raises it makes it durable, notifies the others and
  * only then uses it. A notified node also makes it durable before reading further messages. So nothing of a level
  * reaches a node that could still be restarted with a program that lacks it.
+ *
+ * The rise to level 7 also waits for older clients (older-clients.ts).
  */
+import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import { levelledDomains } from '../../client/wire/placement/domains.ts';
-import { refusal } from '../../client/wire/transport/session.ts';
+import { refusal, type Session } from '../../client/wire/transport/session.ts';
 import { invariant } from '../invariant.ts';
-import type { Refuse } from '../../client/wire/messages/messages.ts';
+import type { Raised, Refuse } from '../../client/wire/messages/messages.ts';
 import type { DirectoryFormat } from '../store/identity/directory-format.ts';
 import type { NodeLevel } from '../../client/admin/status.ts';
+import { levelOfRefusedClients, type OlderClients } from './older-clients.ts';
 import type { Topology } from './topology.ts';
 
 export interface LevelsOptions {
@@ -22,6 +26,8 @@ export interface LevelsOptions {
   /** How long all members must have supported a level before the cluster uses it. */
   readonly settleMs: number;
   readonly clients: { raised(level: number): void };
+  readonly olderClients: OlderClients;
+  readonly isBootstrapping: () => boolean;
   readonly nowMs: () => number;
   readonly log: { info(details: object, event: string): void };
 }
@@ -40,6 +46,8 @@ export interface LevelListener {
   hold(node: string): () => void;
   /** Checks again whether the connected nodes are acceptable. */
   judgeAgain(): void;
+  isUp(node: string): boolean;
+  send(node: string, message: Raised): void;
 }
 
 export class Levels {
@@ -58,6 +66,9 @@ export class Levels {
   constructor(options: LevelsOptions) {
     this.#options = options;
     this.#consider();
+    // A sole member has supported the level for all of its stored quiet time.
+    if (this.#next !== null && this.#waitsForClients && this.#others.length === 0)
+      this.#next = { level: this.#next.level, sinceMs: options.nowMs() - options.olderClients.quietMs([]) };
   }
 
   reportTo(listener: LevelListener): void {
@@ -104,22 +115,33 @@ export class Levels {
   /** A member has connected with a program of this level. */
   met(node: string, known: number): void {
     this.#known.set(node, known);
+    if (this.#waitsForClients) this.#options.olderClients.met(node);
     this.#consider();
   }
 
-  onRaised(from: string, level: number): void {
+  clientOpened(session: Session): void {
+    if (this.#waitsForClients) this.#options.olderClients.opened(session);
+  }
+
+  clientClosed(session: Session): void {
+    this.#options.olderClients.closed(session);
+  }
+
+  onRaised(from: string, message: Raised): void {
+    const { level } = fieldsOf(message);
     invariant(
       level <= this.known,
       `node ${from} has raised the cluster to level ${level}, and this program supports level ${this.known}`,
     );
+    if (this.#waitsForClients) this.#options.olderClients.onReport(from, message);
     if (level <= this.current) return;
     this.#pausedSinceMs ??= this.#options.nowMs();
     this.#raise(level, this.#listener?.hold(from));
   }
 
-  /** A new cluster has bootstrapped. There is no older program to roll back to, so the level rises at once. */
+  /** A new cluster has no older program to roll back to, so the level rises at once. A node that joins one must wait. */
   bootstrapped(): void {
-    if (this.#next !== null) this.#raise(this.#next.level);
+    if (this.#next !== null && this.#options.topology.full === null) this.#raise(this.#next.level);
   }
 
   /** Raises the level now if only the waiting period prevents it. `done` is called when the level is durable. */
@@ -135,17 +157,21 @@ export class Levels {
 
   tick(): void {
     if (this.#isPausedTooLong) this.#listener?.judgeAgain();
-    if (this.#next !== null && this.#next.level > this.#begun && this.#risesInMs === 0) this.#raise(this.#next.level);
+    const level = this.#dueLevel;
+    if (level > Math.max(this.#begun, this.current)) this.#raise(level);
+    else if (this.#waitsForClients) this.#shareQuietTime();
   }
 
   get status(): NodeLevel {
-    const { known } = this.#options;
+    const { known, settleMs, olderClients } = this.#options;
     const heldBackBy = this.#others.filter((id) => this.#knownBy(id) < known);
+    const agoMs = this.#waitsForClients ? olderClients.seenAgoMs : null;
     return {
       cluster: this.current,
       program: known,
       heldBackBy,
       risesInMs: this.#begun > this.current ? 0 : this.#risesInMs,
+      ...(agoMs !== null && (agoMs === 0 || agoMs < settleMs) && { olderClientAgoMs: Math.round(agoMs) }),
     };
   }
 
@@ -164,9 +190,48 @@ export class Levels {
     return this.#known.get(node) ?? 0;
   }
 
-  get #risesInMs(): number | null {
+  get #waitsForClients(): boolean {
+    return this.known >= levelOfRefusedClients && Math.max(this.#begun, this.current) < levelOfRefusedClients;
+  }
+
+  /** The rest of the time for which all members must support the next level. */
+  get #membersWaitMs(): number {
     const { settleMs, nowMs } = this.#options;
-    return this.#next === null ? null : Math.max(0, Math.round(this.#next.sinceMs + settleMs - nowMs()));
+    return this.#next === null ? Infinity : Math.max(0, Math.round(this.#next.sinceMs + settleMs - nowMs()));
+  }
+
+  get #risesInMs(): number | null {
+    const waitMs = Math.max(this.#membersWaitMs, this.#clientsWaitMs);
+    return waitMs === Infinity ? null : waitMs;
+  }
+
+  get #clientsWaitMs(): number {
+    const { settleMs, olderClients } = this.#options;
+    if (!this.#waitsForClients || (this.#next?.level ?? 0) < levelOfRefusedClients) return 0;
+    const others = this.#others;
+    const quietMs = olderClients.quietMs(others);
+    // A quiet time of 0 stands for a connected client, which holds the level back however short the period is.
+    if (quietMs === 0 || quietMs < settleMs) return Math.max(1, Math.ceil(settleMs - quietMs));
+    // A member that is cut off may be serving one.
+    return others.every((id) => this.#listener?.isUp(id)) ? 0 : Infinity;
+  }
+
+  /** The level to which the cluster may rise by itself now. Clients hold back no level below their own limit. */
+  get #dueLevel(): number {
+    if (this.#next === null || this.#membersWaitMs > 0) return 0;
+    return this.#clientsWaitMs > 0 ? levelOfRefusedClients - 1 : this.#next.level;
+  }
+
+  #shareQuietTime(): void {
+    const { olderClients, isBootstrapping } = this.#options;
+    if (isBootstrapping()) return;
+    const others = this.#others;
+    if (others.length === 0) return olderClients.store();
+    for (const id of others) {
+      if (this.#knownBy(id) < levelOfRefusedClients || this.#listener?.isUp(id) !== true) continue;
+      const report = olderClients.reportFor(id, this.current);
+      if (report !== null) this.#listener.send(id, report);
+    }
   }
 
   #consider(): void {

@@ -33,10 +33,17 @@ export interface Lost {
   readonly isFinal?: boolean;
 }
 
+/** Since when, by the wall clock, a sole member has run programs of this level and had no older client. */
+export interface QuietTime {
+  readonly level: number;
+  readonly sinceMs: number;
+}
+
 export interface Facts {
   readonly format: Format;
   readonly storeId: string;
   readonly incarnation: number;
+  readonly quiet: QuietTime | null;
   /** The node did things that this disk does not have: it must not go on as if it remembered all its votes. */
   readonly lost: Lost | null;
   /** The incarnation in which it began after data was lost; 0 if it has all of it. */
@@ -71,6 +78,7 @@ export function readFacts(
     format,
     storeId: string(found, 'storeId'),
     incarnation: integer(incarnation, 'incarnation'),
+    quiet: quietTimeIn(incarnation),
     lost: lost === null ? null : lostOf(lost),
     rebornAt: reborn === null ? 0 : integer(reborn, 'at'),
     isBootstrapping: read(table, 'unfounded') !== null,
@@ -116,8 +124,13 @@ export function labelPut(label: StoreLabel, storeId: string, format: Format): Pu
   return put('identity', { ...formatFields(format), ...label, storeId });
 }
 
-export function incarnationPut(incarnation: number): Put {
-  return put('incarnation', { incarnation });
+/** Every release replaces this row when it opens the store, so a rollback ends the quiet time. */
+export function incarnationPut(incarnation: number, quiet: QuietTime | null = null): Put {
+  return put('incarnation', { incarnation, ...quiet });
+}
+
+function quietTimeIn(row: Record<string, unknown>): QuietTime | null {
+  return 'sinceMs' in row ? { level: integer(row, 'level'), sinceMs: integer(row, 'sinceMs') } : null;
 }
 
 export function rebornPut(at: number): Put {

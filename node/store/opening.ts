@@ -82,7 +82,7 @@ export function openParts(
   const isRewritten = facts !== null && (facts.isRewritten || facts.lost?.isFinal === true);
   const ownIdentity = new OwnIdentity(
     identity,
-    { isBootstrapping, isRewritten, whenJournaled },
+    { isBootstrapping, isRewritten, quiet: facts?.quiet ?? null, whenJournaled },
     syncState,
     tableWriter,
   );

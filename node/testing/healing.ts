@@ -13,6 +13,7 @@ import { viewIn } from '../store/identity/stored-view.ts';
 import { Tombstones } from '../store/tombstones.ts';
 import { decodeKey } from '../../client/keys/keys.ts';
 import type { NodeLevel } from '../../client/admin/status.ts';
+import { levelOfRefusedClients } from '../membership/older-clients.ts';
 import { factsOn } from './directory-facts.ts';
 import type { SimCluster } from './cluster.ts';
 import { decrypted } from './world/encrypted-image.ts';
@@ -109,13 +110,15 @@ export function unfinishedChange({ roster: { view, outcasts }, nodes }: SimClust
 }
 
 /** All nodes are at the same level, and nobody waits for it to rise but where that takes a day. */
-function unsettledLevel({ ids, programs, config, world }: SimCluster, level: NodeLevel): string | null {
+function unsettledLevel({ ids, nodes, programs, config, world }: SimCluster, level: NodeLevel): string | null {
   const { cluster, program, heldBackBy, risesInMs } = level;
   const known = Math.min(...ids.map((id) => programs.levelOf(id)));
   const old = ids.filter((id) => programs.levelOf(id) < program).sort();
   if (heldBackBy.join() !== old.join()) return `says that ${heldBackBy.join()} hold back the level, and ${old.join()} do`;
   const isPatient = config.upgrade.settleMs > longestSettlingMs;
-  const expected = isPatient ? Math.max(...ids.map((id) => factsOn(world.host(id).disk).level)) : known;
+  const hasOlderClient = [...nodes.values()].some(({ status }) => (status['level'] as NodeLevel).olderClientAgoMs === 0);
+  const due = hasOlderClient ? Math.min(known, levelOfRefusedClients - 1) : known;
+  const expected = isPatient ? Math.max(...ids.map((id) => factsOn(world.host(id).disk).level)) : due;
   return cluster === expected ? null : `is at level ${cluster} and not ${expected}, and says that it rises in ${risesInMs} ms`;
 }
 

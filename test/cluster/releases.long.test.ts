@@ -162,7 +162,7 @@ describe('dtp upgrade', () => {
     );
     const [open] = lines((await cluster.dtp('upgrade', '--json')).stdout);
     const nodes = config.nodes.map(({ id }) => ({ id, version: '0.8.0', level: 7 }));
-    expect(open).toEqual({ nodes, level: 1, levelMax: 7, heldBackBy: [], risesInMs: expect.any(Number) as number });
+    expect(open).toEqual({ nodes, level: 1, levelMax: 7, heldBackBy: [], olderClientsAt: [], risesInMs: expect.any(Number) as number });
 
     const finished = await cluster.dtp('upgrade', '--finish');
     expect(finished).toMatchObject({ code: 0, stderr: '' });
@@ -172,7 +172,7 @@ describe('dtp upgrade', () => {
       async () => !(await cluster.dtp('status')).stdout.includes('level 1'),
     );
     const [closed] = lines((await cluster.dtp('upgrade', '--json')).stdout);
-    expect(closed).toEqual({ nodes, level: 7, levelMax: 7, heldBackBy: [], risesInMs: null });
+    expect(closed).toEqual({ nodes, level: 7, levelMax: 7, heldBackBy: [], olderClientsAt: [], risesInMs: null });
   });
 
   it('names a node that is missing', async () => {

@@ -16,8 +16,8 @@ interface UpgradeOptions extends ConnectionOptions {
 
 const help = `
 To upgrade, install the new version on each machine (npm install) and run dtp restart --rolling. The cluster stays at its
-previous feature level until all nodes have run the new version for a day; until then you can roll back. The level then
-rises automatically: the nodes use the new features, and older nodes can no longer take part.
+previous feature level until all nodes have run the new version for a day, without a client of 0.7.0 or earlier; until then
+you can roll back. The level then rises automatically: the nodes use the new features, and older nodes can no longer take part.
 
 Columns:
   version   the node's software version
@@ -57,8 +57,10 @@ export function describe(found: Upgrade, isFinish: boolean, { paint }: Pick<Term
   return [...lines, '', done, ...(isFinish ? final : [])];
 }
 
-function nextSteps({ nodes, heldBackBy }: Upgrade): string[] {
-  if (heldBackBy.length === 0) return ['dtp upgrade --finish raises the level now; you can’t roll back afterwards.'];
+function nextSteps({ nodes, heldBackBy, olderClientsAt }: Upgrade): string[] {
+  const finish = 'dtp upgrade --finish raises the level now; you can’t roll back afterwards.';
+  const clients = 'Upgrade those programs first, or spaces may refuse their writes. The nodes log their addresses.';
+  if (heldBackBy.length === 0) return olderClientsAt.length === 0 ? [finish] : [finish, clients];
   const isAway = (id: string): boolean => nodes.find((node) => node.id === id)?.version === null;
   const away = heldBackBy.filter(isAway).join(', ');
   const others = heldBackBy.filter((id) => !isAway(id)).join(', ');

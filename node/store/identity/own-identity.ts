@@ -1,7 +1,7 @@
 /** Which incarnation of the node this is, and whether the others know it: it may be new, or refused because the disk has lost data. */
 import { invariant } from '../../invariant.ts';
 import type { SyncState } from '../sync-state.ts';
-import { lostPut, removalOf, type Lost } from '../meta.ts';
+import { incarnationPut, lostPut, removalOf, type Lost, type QuietTime } from '../meta.ts';
 import type { OpenedIdentity } from './next-identity.ts';
 import type { TableWriter } from '../checkpoint/table-writer.ts';
 
@@ -9,12 +9,15 @@ import type { TableWriter } from '../checkpoint/table-writer.ts';
 interface Beginning {
   readonly isBootstrapping: boolean;
   readonly isRewritten: boolean;
+  readonly quiet: QuietTime | null;
   /** Runs the action once the journal has a durable record. */
   readonly whenJournaled: (action: () => void) => void;
 }
 
 export class OwnIdentity {
   readonly current: OpenedIdentity;
+  /** What the previous incarnation has stored. It lapses unless this one stores it again. */
+  readonly quiet: QuietTime | null;
   readonly #syncState: SyncState;
   readonly #table: TableWriter;
   readonly #whenJournaled: Beginning['whenJournaled'];
@@ -26,6 +29,7 @@ export class OwnIdentity {
     const { isBootstrapping, isRewritten, whenJournaled } = beginning;
     this.#whenJournaled = whenJournaled;
     this.current = identity;
+    this.quiet = beginning.quiet;
     this.#isBootstrapping = isBootstrapping;
     this.#restartsBootstrapping = isBootstrapping;
     this.#isRewritten = isRewritten;
@@ -60,6 +64,10 @@ export class OwnIdentity {
    */
   get isRewritten(): boolean {
     return this.#isRewritten;
+  }
+
+  storeQuiet(quiet: QuietTime | null): void {
+    this.#table.write([incarnationPut(this.current.incarnation, quiet)], () => {});
   }
 
   endRewriting(): void {

@@ -29,6 +29,7 @@ describe('an upgrade', () => {
       level: 1,
       levelMax: 2,
       heldBackBy: ['n3'],
+      olderClientsAt: [],
       risesInMs: null,
     });
     expect(textOf(nodes)).toContain('held back by n3, which runs 0.1.0.\nInstall the newest of these versions on n3');

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { Tag } from '../../../client/wire/messages/messages.ts';
 import { fullViewOf } from '../../../client/wire/placement/full-view.ts';
 import { Levels } from '../../../node/membership/levels.ts';
 import { Topology } from '../../../node/membership/topology.ts';
@@ -103,16 +104,16 @@ describe('the feature level of a cluster', () => {
   });
 
   it('is adopted from a peer before any further message of that peer is processed', () => {
-    stage.levels.onRaised('n2', 2);
+    stage.levels.onRaised('n2', [Tag.raised, 2]);
     expect([stage.level, [...stage.held]]).toEqual([1, ['n2']]);
     stage.flush();
     expect([stage.level, [...stage.held], stage.told]).toEqual([2, [], [2]]);
-    stage.levels.onRaised('n3', 2);
+    stage.levels.onRaised('n3', [Tag.raised, 2]);
     expect([stage.writes.length, stage.held.size]).toEqual([0, 0]);
   });
 
   it('disconnects a node whose disk cannot store it, until the write succeeds', () => {
-    stage.levels.onRaised('n2', 2);
+    stage.levels.onRaised('n2', [Tag.raised, 2]);
     stage.nowMs += 1_999;
     stage.levels.tick();
     expect([stage.judged, stage.levels.objectionTo('n2', 2)]).toEqual([0, null]);
@@ -124,7 +125,7 @@ describe('the feature level of a cluster', () => {
   });
 
   it('stops the node if this release does not support it', () => {
-    expect(() => stage.levels.onRaised('n2', 3)).toThrow(
+    expect(() => stage.levels.onRaised('n2', [Tag.raised, 3])).toThrow(
       'node n2 has raised the cluster to level 3, and this program supports level 2',
     );
   });
@@ -153,7 +154,7 @@ describe('the feature level of a cluster', () => {
     stage.levels.tick();
     let done = 0;
     stage.levels.finish(() => done++);
-    stage.levels.onRaised('n3', 2);
+    stage.levels.onRaised('n3', [Tag.raised, 2]);
     expect([stage.writes.length, done, [...stage.held]]).toEqual([1, 0, ['n3']]);
     stage.flush();
     expect([stage.told, done, stage.held.size]).toEqual([[2], 1, 0]);
