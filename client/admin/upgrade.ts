@@ -41,7 +41,8 @@ export interface Upgrade {
 export function upgradeIn(nodes: readonly NodeStatus[]): Upgrade {
   const releases = nodes.map(releaseOf);
   const levels = releases.flatMap(({ level }) => level ?? []);
-  if (levels.length === 0) return { nodes: releases, level: null, levelMax: null, heldBackBy: [], olderClientsAt: [], risesInMs: null };
+  if (levels.length === 0)
+    return { nodes: releases, level: null, levelMax: null, heldBackBy: [], olderClientsAt: [], risesInMs: null };
   const levelMax = Math.max(...levels);
   const level = Math.max(firstRelease.level, ...nodes.map((node) => node.level?.cluster ?? 0));
   const { heldBackBy = [], risesInMs = null } = (level < levelMax && nearestTo(levelMax, nodes)?.level) || {};

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Database } from '../index.ts';
+import { warnOfError } from '../wire/warnings.ts';
 import { Api } from './api.ts';
 import { Site, type Answer } from './site.ts';
 
@@ -33,7 +34,14 @@ export class LocalServer {
       isOwnHost: () => false,
     };
     const timeouts = { requestTimeout, headersTimeout: requestTimeout, connectionsCheckingInterval: 1_000 };
-    this.#server = createServer(timeouts, (request, response) => site.handle(request, response, visit));
+    this.#server = createServer(timeouts, (request, response) => {
+      try {
+        site.handle(request, response, visit);
+      } catch (error) {
+        response.destroy();
+        warnOfError(error);
+      }
+    });
     this.#server.maxConnections = connectionsMax;
     this.#server.maxRequestsPerSocket = 1;
   }
@@ -41,6 +49,7 @@ export class LocalServer {
   /** Port 0 picks a free one. */
   async listen(port: number): Promise<void> {
     await once(this.#server.listen(port, '127.0.0.1'), 'listening');
+    this.#server.on('error', warnOfError);
   }
 
   /** The token is in the fragment, which browsers do not send, so no proxy or log sees it in a URL. */

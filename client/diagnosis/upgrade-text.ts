@@ -11,7 +11,9 @@ export function describeUpgrade(upgrade: Upgrade): string[] {
     return [`${begun}; it is held back by ${heldBackBy.map((id) => whyOf(id, upgrade)).join('; ')}`];
   if (olderClientsAt.length > 0) {
     const earliest = risesInMs === null ? '' : `, and rises in ${duration(risesInMs)} at the earliest`;
-    return [`${begun}; it is held back by clients of 0.7.0 or earlier, seen by ${olderClientsAt.join(', ')}${earliest}`];
+    return [
+      `${begun}; it is held back by clients of 0.7.0 or earlier, seen by ${olderClientsAt.join(', ')}${earliest}`,
+    ];
   }
   const unknown = nodes.length > 1 ? 'once all members are connected' : 'later';
   const when = risesInMs === null ? unknown : `in ${duration(risesInMs)}`;

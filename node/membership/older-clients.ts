@@ -61,7 +61,10 @@ export class OlderClients {
     const { level } = session.peer;
     if (level >= levelOfRefusedClients) return;
     if ((this.seenAgoMs ?? Infinity) >= returnMs)
-      log.info({ address: session.channel.address, clientLevel: level }, 'an older client holds the feature level back');
+      log.info(
+        { address: session.channel.address, clientLevel: level },
+        'an older client holds the feature level back',
+      );
     if (this.#sessions.size === 0) this.#informed.clear();
     this.#sessions.add(session);
     this.#hasSeenOne = true;

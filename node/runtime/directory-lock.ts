@@ -85,7 +85,7 @@ async function closeAll(servers: readonly Server[]): Promise<void> {
 function bind(address: string): Promise<Server | null> {
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => socket.destroy());
-    server.once('error', (error: NodeJS.ErrnoException) => (error.code === 'EADDRINUSE' ? resolve(null) : reject(error)));
+    server.on('error', (error: NodeJS.ErrnoException) => (error.code === 'EADDRINUSE' ? resolve(null) : reject(error)));
     // Without `exclusive`, the workers of node:cluster would share one socket of their primary.
     server.listen({ path: address, exclusive: true }, () => resolve(server.unref()));
   });

@@ -162,7 +162,14 @@ describe('dtp upgrade', () => {
     );
     const [open] = lines((await cluster.dtp('upgrade', '--json')).stdout);
     const nodes = config.nodes.map(({ id }) => ({ id, version: '0.8.0', level: 7 }));
-    expect(open).toEqual({ nodes, level: 1, levelMax: 7, heldBackBy: [], olderClientsAt: [], risesInMs: expect.any(Number) as number });
+    expect(open).toEqual({
+      nodes,
+      level: 1,
+      levelMax: 7,
+      heldBackBy: [],
+      olderClientsAt: [],
+      risesInMs: expect.any(Number) as number,
+    });
 
     const finished = await cluster.dtp('upgrade', '--finish');
     expect(finished).toMatchObject({ code: 0, stderr: '' });

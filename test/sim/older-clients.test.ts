@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { describeUpgrade } from '../../client/diagnosis/upgrade-text.ts';
 import { upgradeIn } from '../../client/index.ts';
-import { routerOf } from '../../client/database.ts';
+import { routerOf } from '../../client/router-of.ts';
 import type { Client } from '../../node/testing/client.ts';
 import { SimCluster } from '../../node/testing/cluster.ts';
 import { factsOn } from '../../node/testing/directory-facts.ts';
@@ -88,7 +88,7 @@ it('the level waits for a member that is cut off, and for a period after that ha
   const cut = stage.world.network.partition(['n3'], ['n1', 'n2']);
   expect(await stage.levelAfter(1)).toBe(6);
   await stage.restart('n3', 'present');
-  cut.end();
+  cut.heal();
   expect([await stage.levelAfter(0.8), await stage.levelAfter(0.4)]).toEqual([6, 7]);
 });
 

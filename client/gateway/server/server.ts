@@ -64,8 +64,8 @@ export class GatewayServer {
     this.#server.maxConnections = connections;
     this.#server
       .on('connection', (socket) => this.#sockets.add(socket.on('close', () => this.#sockets.delete(socket))))
-      .on('request', (request, response) => void this.#serve(request, response, false))
-      .on('checkContinue', (request, response) => void this.#serve(request, response, true));
+      .on('request', (request, response) => this.#accept(request, response, false))
+      .on('checkContinue', (request, response) => this.#accept(request, response, true));
   }
 
   /** Resolves to the port. */
@@ -85,6 +85,13 @@ export class GatewayServer {
     }, 100);
     await new Promise((resolve) => this.#server.close(resolve));
     clearInterval(timer);
+  }
+
+  #accept(request: IncomingMessage, response: ServerResponse, awaitsContinue: boolean): void {
+    this.#serve(request, response, awaitsContinue).catch((error: unknown) => {
+      response.destroy();
+      this.#options.log.error({ err: error }, 'request failed');
+    });
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse, awaitsContinue: boolean): Promise<void> {

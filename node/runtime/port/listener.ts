@@ -7,7 +7,7 @@
  *
  * A connection carries one HTTP request, which is limited in time and size (first-request.ts).
  */
-import { createServer, ServerResponse, type IncomingMessage, type Server } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createTcpServer, type AddressInfo, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer } from 'ws';
@@ -54,7 +54,7 @@ export function listen(
     return { close() {} };
   }
   const requests: Requests = new Map();
-  const web = webServer(port, requests, onConnection, dashboard);
+  const web = webServer(port, requests, onConnection, dashboard, log);
   const serve = (socket: Socket, connection?: GuardedConnection): void => {
     const request = new FirstRequest(socket, port.requestMsMax);
     requests.set(request.once('close', () => requests.delete(request)), connection);
@@ -89,7 +89,7 @@ export function listen(
 }
 
 function webServer(
-  port: PortOptions, requests: Requests, onConnection: (connection: Connection) => void, dashboard: NodeDashboard | undefined,
+  port: PortOptions, requests: Requests, onConnection: (connection: Connection) => void, dashboard: NodeDashboard | undefined, log: Log,
 ): Server {
   const portFor = (stream: Duplex): PortOptions => {
     const certificate = requests.get(stream)?.certificate ?? null;
@@ -111,10 +111,17 @@ function webServer(
       },
     });
   };
-  const server = createServer(route);
+  const server = createServer({ shouldUpgradeCallback: asksForWebSocket }, (request, response) => {
+    try {
+      route(request, response);
+    } catch (error) {
+      response.destroy();
+      log.error({ err: error }, 'request failed');
+    }
+  });
   const sockets = new WebSocketServer({ ...socketOptions, noServer: true, clientTracking: false, verifyClient: isNoBrowser });
-  return server.on('upgrade', (request: IncomingMessage, stream: FirstRequest, head: Buffer) => {
-    if (request.headers.upgrade?.toLowerCase() !== 'websocket') return route(request, responseTo(request));
+  return server.on('upgrade', (request: IncomingMessage, _stream: Duplex, head: Buffer) => {
+    const stream = request.socket as Duplex as FirstRequest;
     const { certificate = null, admit, upgraded } = requests.get(stream) ?? {};
     const socket = stream.detach();
     sockets.handleUpgrade(request, socket, head, (opened) => {
@@ -143,12 +150,13 @@ function respond(request: IncomingMessage, response: ServerResponse, port: PortO
   response.writeHead(status, { ...commonHeaders, 'Content-Length': body.length, ...headers }).end(body);
 }
 
-/** Clients that would rather speak HTTP/2 ask for it in their first request, and take an answer without it. */
-function responseTo(request: IncomingMessage): ServerResponse {
-  const { socket } = request;
-  const response = new ServerResponse(request);
-  response.assignSocket(socket);
-  return response.on('finish', () => socket.end());
+/**
+ * Any other upgrade is answered as a plain request, which clients that ask for HTTP/2 accept. So is one that announces a body: the server
+ * would wait for that, and never gets it.
+ */
+function asksForWebSocket({ headers }: IncomingMessage): boolean {
+  const hasBody = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) !== 0;
+  return headers.upgrade?.toLowerCase() === 'websocket' && !hasBody;
 }
 
 function isNoBrowser({ req }: { req: IncomingMessage }): boolean {

@@ -179,8 +179,10 @@ export function serviceOf(
       .then(send)
       .catch((error: unknown) => {
         if (!response.headersSent) send(failure(500, 'The handler failed.'));
-        onError(error);
-      });
+        // A caller that has left in the middle of its request has reached no handler.
+        return request.complete ? onError(error) : undefined;
+      })
+      .catch(warnOfError);
   }
 
   return { respond, listener };
