@@ -17,6 +17,7 @@ import { epochMs } from './world/clock.ts';
 import { SimCluster } from './cluster.ts';
 import { unhealed } from './healing.ts';
 import { drawConditions, goodDay } from './plan/conditions.ts';
+import type { ReleaseName } from './plan/releases.ts';
 import { nodeIds, urlOf } from './plan/shape.ts';
 import { Random } from './world/random.ts';
 import { StepBoundExceeded } from './world/scheduler.ts';
@@ -71,6 +72,8 @@ export interface SimulateOptions {
   simulatedMsMax?: number | undefined;
   /** Events of the simulation that it may take: what goes in circles in no time is stopped by this. By default 2,000,000, which is ten or twenty seconds. */
   stepsMax?: number | undefined;
+  /** The nodes have just been upgraded from this release, so the cluster has its level until `db.finishUpgrade`. @internal */
+  upgradedFrom?: ReleaseName | undefined;
 }
 
 /** What the function gets. */
@@ -215,8 +218,18 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
     await pass(resting, settlingMsMax + (healing.replaceAfterMs === 0 ? 0 : returnMsMax), unrest);
   }
 
-  for (const node of sim.ids) sim.start(node);
-  await pass(() => sim.nodes.size === nodes && [...sim.nodes.values()].every((node) => node.isInSync), settlingMsMax, () => 'the nodes did not start');
+  const untilStarted = (): Promise<void> =>
+    pass(() => sim.nodes.size === nodes && [...sim.nodes.values()].every((node) => node.isInSync), settlingMsMax, () => 'the nodes did not start');
+  for (const node of sim.ids) {
+    if (options.upgradedFrom !== undefined) sim.programs.exchange(node, options.upgradedFrom);
+    sim.start(node);
+  }
+  await untilStarted();
+  for (const node of options.upgradedFrom === undefined ? [] : sim.ids) {
+    sim.programs.exchange(node, 'present');
+    sim.stopNode(node, 0);
+    await untilStarted();
+  }
   const result = await runFunction();
   await comeToRest();
   driver.end();
@@ -263,10 +276,10 @@ interface Settings {
   readonly stepsMax: number;
 }
 
-const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, regions: true, zones: true, machines: true, healing: true, distances: true, chaos: true, gathering: true, history: true, roles: true, users: true, simulatedMsMax: true, stepsMax: true };
+const optionNames: Record<Exclude<keyof SimulateOptions, 'upgradedFrom'>, true> = { seed: true, nodes: true, replicationFactor: true, regions: true, zones: true, machines: true, healing: true, distances: true, chaos: true, gathering: true, history: true, roles: true, users: true, simulatedMsMax: true, stepsMax: true };
 
 function settingsOf(options: SimulateOptions): Settings {
-  const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name));
+  const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name) && name !== 'upgradedFrom');
   if (unknown !== undefined) throw new RangeError(`simulate: there is no option ${unknown}; there are ${Object.keys(optionNames).join(', ')}`);
   const { seed = 1, nodes: wanted, replicationFactor, chaos = false, simulatedMsMax, stepsMax } = options;
   const nodes = whole('nodes', wanted ?? 3, 1, 64);
