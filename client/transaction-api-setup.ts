@@ -8,12 +8,10 @@ import { Transaction } from './transaction-api.ts';
 import { repairAfter } from './data/schemas/refusals.ts';
 
 export function transactionSetupOf(db: Handle<Transaction>, router: Router): TransactionSetup<Transaction> {
-  const warn = (message: string): void => router.environment.warn?.(message, 'DTP_SEQUENCE_WRITTEN');
   return {
     numbers: new Numbers(
       (fn) => db.transaction(fn),
       () => router.nowMs(),
-      warn,
     ),
     ids: new Ids(router.environment),
     create: (parts) => new Transaction(parts, db),

@@ -12,7 +12,7 @@ import { abortSaga, skipSagaStep, type AbortSagaOptions, type SkipStepOptions } 
 import { startSaga, type SagaOutline, type StartSagaOptions } from './jobs/saga/state.ts';
 import { join } from './joins/join.ts';
 import type { Participant } from './joins/participant.ts';
-import { expiryNames, renewalOf, valueExpiryNames, type Expiry, type ValueExpiry } from './keys/expiring.ts';
+import { expiring, expiryNames, renewalOf, valueExpiryNames, type Expiry, type ValueExpiry } from './keys/expiring.ts';
 import type { Key } from './keys/keys.ts';
 import {
   lookupOf,
@@ -23,11 +23,12 @@ import {
   type TypedKey,
   type UntypedKey,
 } from './keys/space.ts';
+import { encodeFor } from './keys/stored.ts';
 import { flagOf, refuseOptions, refuseUnknown } from './options.ts';
 import { warnIfBypassed } from './data/indexes/warnings.ts';
 import { whereOf, type Filter, type Row, type RowOptions, type Rows } from './ranges/rows.ts';
 import type { Selector, TypedSelector } from './ranges/selector.ts';
-import { keepExpiry, renew } from './data/calls/expiry.ts';
+import { renew, writeKeepingExpiry } from './data/calls/expiry.ts';
 import { newKey, type KeyOfId } from './data/calls/insert.ts';
 import { updateIn, type Update } from './data/calls/update.ts';
 import { resultAfterCommit, type OperationResult } from './data/calls/results.ts';
@@ -172,9 +173,9 @@ export class Transaction extends CoreTransaction {
   override set<K extends Key>(key: K, value: InputOf<K>, expiry?: ValueExpiry): void {
     if (expiry === undefined) return super.set(key, value);
     refuseUnknown(expiry, valueExpiryNames, 'the options of tx.set');
-    const keeps = flagOf('keepExpiry', expiry.keepExpiry);
-    super.set(key, value, { expireInMs: expiry.expireInMs, expireAt: expiry.expireAt });
-    if (keeps) keepExpiry(this, key);
+    if (flagOf('keepExpiry', expiry.keepExpiry))
+      writeKeepingExpiry(this, key, expiring(key, encodeFor(key, value), expiry));
+    else super.set(key, value, { expireInMs: expiry.expireInMs, expireAt: expiry.expireAt });
   }
 
   /** Sets a row under a new id that sorts by time, and returns its key. A function that runs again gets the same ids. */

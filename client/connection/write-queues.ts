@@ -1,8 +1,9 @@
 /**
- * Keeps a handle's writes of one key in order, although a node can refuse one for its schema and accept the next.
+ * Keeps a handle's calls that change one key in the order in which they were made. Each call enters the queue of its key at once, and
+ * waits until the earlier ones have ended. The commit of any other transaction waits for the calls that are in the queues of its keys.
  *
- * Writes of one group are sent together, because a later one makes an earlier one needless. Any other write waits until the
- * earlier ones that may be repeated have ended.
+ * Only neighbours of one group are sent together, such as several `set`s, because a node keeps their order. If it refuses some of them,
+ * those are sent again in order, and before any later one.
  */
 export class WriteQueues {
   readonly #byKey = new Map<string, KeyQueue>();
@@ -30,13 +31,12 @@ class KeyQueue {
   unsent: QueuedWrite | undefined;
   entered = 0;
   sent = 0;
-  /** The number of sent writes that may be repeated, and their group. */
-  repeatable = 0;
-  group: unknown;
+  /** Of the writes that are sent. */
+  group: string | undefined;
   /** A write was refused. Nothing is sent until all answers show what has overtaken it. */
   isDraining = false;
-  /** The latest committed write of each kind. */
-  committed: Map<string, { readonly position: number; readonly result: unknown }> | undefined;
+  /** The latest write that has committed before an earlier one. */
+  committed: { readonly position: number; readonly result: unknown } | undefined;
   #isAdvancing = false;
   readonly #queues: Map<string, KeyQueue>;
   readonly #key: string;
@@ -65,9 +65,8 @@ export class QueuedWrite {
   #earlier: QueuedWrite | undefined;
   #later: QueuedWrite | undefined;
   #state: 'unsent' | 'sent' | 'left' = 'unsent';
-  #group: unknown;
-  #isRepeatable = false;
-  #followsAll = false;
+  #group: string | undefined;
+  #refusals = 0;
   #send: (() => void) | undefined;
 
   constructor(queue: KeyQueue) {
@@ -80,12 +79,11 @@ export class QueuedWrite {
     queue.unsent ??= this;
   }
 
-  /** Calls `send` as soon as the order allows it, which is usually at once. `followsAll` also waits for unexpected refusals. */
-  whenDue(group: unknown, isRepeatable: boolean, send: () => void, followsAll = false): void {
+  /** Calls `send` as soon as the order allows it, which is usually at once. A write without a group is sent alone. */
+  whenDue(group: string | undefined, send: () => void): void {
     if (this.#state !== 'unsent') return;
-    this.#group = group;
-    this.#isRepeatable = isRepeatable;
-    this.#followsAll = followsAll;
+    // A write that is sent again can go to another node than a new one.
+    this.#group = group === undefined || this.#refusals === 0 ? group : `${group} ${this.#refusals}`;
     this.#send = send;
     this.#queue.advance();
   }
@@ -93,13 +91,13 @@ export class QueuedWrite {
   trySend(): boolean {
     const queue = this.#queue;
     const send = this.#send;
-    const awaited = this.#followsAll ? queue.sent : queue.repeatable;
-    if (send === undefined || (awaited > 0 && queue.group !== this.#group)) return false;
+    const mayJoin = this.#group !== undefined && this.#group === queue.group;
+    if (send === undefined || (queue.sent > 0 && !mayJoin)) return false;
     this.#send = undefined;
     this.#state = 'sent';
     queue.unsent = this.#later;
     queue.group = this.#group;
-    this.#count(1);
+    queue.sent++;
     send();
     return true;
   }
@@ -108,26 +106,27 @@ export class QueuedWrite {
   refused(): void {
     if (this.#state !== 'sent') return;
     this.#state = 'unsent';
-    this.#count(-1);
+    this.#refusals++;
+    this.#queue.sent--;
     this.#queue.isDraining = true;
     this.#queue.advance();
   }
 
-  committed(kind: string, result: unknown): void {
-    if (this.#earlier !== undefined && this.overtakenBy(kind) === undefined)
-      (this.#queue.committed ??= new Map()).set(kind, { position: this.#position, result });
+  committed(result: unknown): void {
+    if (this.#earlier !== undefined && this.overtakenBy === undefined)
+      this.#queue.committed = { position: this.#position, result };
   }
 
-  /** The result of a later write of this kind that has committed. */
-  overtakenBy(kind: string): unknown {
-    const latest = this.#queue.committed?.get(kind);
+  /** The result of a later write of the same group that has committed. */
+  get overtakenBy(): unknown {
+    const latest = this.#queue.committed;
     return latest !== undefined && latest.position > this.#position ? latest.result : undefined;
   }
 
   leave(): void {
     const queue = this.#queue;
     if (this.#state === 'left') return;
-    if (this.#state === 'sent') this.#count(-1);
+    if (this.#state === 'sent') queue.sent--;
     this.#state = 'left';
     if (queue.unsent === this) queue.unsent = this.#later;
     if (this.#earlier === undefined) queue.first = this.#later;
@@ -136,10 +135,5 @@ export class QueuedWrite {
     else this.#later.#earlier = this.#earlier;
     this.#earlier = this.#later = undefined;
     queue.advance();
-  }
-
-  #count(step: number): void {
-    this.#queue.sent += step;
-    if (this.#isRepeatable) this.#queue.repeatable += step;
   }
 }

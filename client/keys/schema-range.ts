@@ -75,3 +75,8 @@ function neighbour(value: number | bigint, direction: 1 | -1): number | bigint {
   view.setBigInt64(0, view.getBigInt64(0) + BigInt(direction * Math.sign(value)));
   return view.getFloat64(0);
 }
+
+/** Whether bounds suffice to keep a value in the range when this operand is applied to it. */
+export function fitsRange(range: NumberRange | undefined, operand: unknown): boolean {
+  return range !== undefined && typeof operand === range.type && (!range.isInteger || Number.isSafeInteger(operand));
+}

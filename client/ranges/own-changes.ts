@@ -2,10 +2,19 @@
  * Overlays a transaction's own writes on the pages of a list. Only writes from before the list started are included:
  * otherwise a loop that inserts ahead of itself would never end.
  */
-import type { Change, Entry, Operation } from '../transaction/footprint.ts';
+import type { Change, Entry, Operation, Write } from '../transaction/footprint.ts';
 import { baseOfOperation, withVersionAfter } from '../transaction/operation-result.ts';
 import type { EncodedKey, Key } from '../keys/keys.ts';
-import { dueMsOf, expiryBytes, ExpiryKind, hasExpiry, withExpiry, withoutExpiry } from '../wire/values/expiry.ts';
+import {
+  dueMsOf,
+  expiryBytes,
+  ExpiryKind,
+  hasExpiry,
+  withExpiry,
+  withExpiryOf,
+  withFixedExpiry,
+  withoutExpiry,
+} from '../wire/values/expiry.ts';
 import { each } from '../wire/messages/flat.ts';
 import { contains, type KeyRange } from '../wire/placement/key-range.ts';
 import { packRows, unpackRows } from '../wire/messages/packed-rows.ts';
@@ -21,13 +30,24 @@ export class OwnChanges {
   readonly #keysOnly: boolean;
   /** The writes that no page has reached yet. */
   readonly #changes = new Map<EncodedKey, [change: Change, changedAs: Key]>();
+  /** Resolves when the earlier calls that wait for their keys' values have been applied. */
+  readonly ready: Promise<unknown> | undefined;
 
   constructor(entries: Iterable<Entry>, range: KeyRange, options: RowOptions) {
     this.#isReverse = options.reverse === true;
     this.#keysOnly = !needsValues(options);
-    for (const { key, partition, change, changedAs } of entries) {
-      if (change !== null && contains(range, key, partition)) this.#changes.set(key, [change, changedAs as Key]);
+    const queued: Promise<void>[] = [];
+    for (const entry of entries) {
+      const { key, partition, queue } = entry;
+      if (!contains(range, key, partition)) continue;
+      if (queue === null) this.#take(entry);
+      else queued.push(new Promise((resolve) => queue.calls.push(() => resolve(this.#take(entry)))));
     }
+    this.ready = queued.length === 0 ? undefined : Promise.all(queued);
+  }
+
+  #take({ key, change, changedAs }: Entry): void {
+    if (change !== null) this.#changes.set(key, [change, changedAs as Key]);
   }
 
   /** `next` is where the page ends, or null for the last page. Relative expiries count from `writtenAt`. */
@@ -37,11 +57,18 @@ export class OwnChanges {
     const rows = new Map([...each<FlatRow>(unpackRows(page), 3)].map((row) => [row[0], row]));
     for (const [key, [change, changedAs]] of reached) {
       this.#changes.delete(key);
-      const cell = change.kind === 'write' ? change.value : operated(changedAs, rows.get(key), change.operations);
+      const row = rows.get(key);
+      const cell = change.kind === 'write' ? this.#written(change, row) : operated(changedAs, row, change.operations);
       if (cell === null) rows.delete(key);
       else rows.set(key, [key, 0, typeof cell === 'object' ? this.#cellOf(cell, writtenAt) : cell]);
     }
     return packRows([...rows.values()].sort(([a], [b]) => (a < b === this.#isReverse ? 1 : -1)).flat());
+  }
+
+  #written({ value, expiry }: Write, row: FlatRow | undefined): Cell {
+    if (expiry !== 'kept' || row === undefined || value === null) return value;
+    const [, version, cell] = row;
+    return typeof cell === 'object' ? withExpiryOf(cell && withFixedExpiry(cell, version), value) : cell;
   }
 
   #cellOf(value: Uint8Array, writtenAt: Version): Cell {

@@ -41,7 +41,7 @@ export interface Committer {
   aborted(answer: Aborted, reservation: Reservation | null, order: Order): void;
   /** Certainly not committed. */
   commitFails(error: DtpError): void;
-  /** A node is not ready for the commit. Returns what is to be called in place of `resend`. */
+  /** A node has turned the commit down for now. Returns what is to be called in place of `resend`. */
   postponed?(resend: () => void): () => void;
 }
 
@@ -121,9 +121,7 @@ export class Commit implements Exchange {
       this.#route(null);
       this.#leaveQueues();
     };
-    // A newer row stops a set but not a deletion, and the repeated set would bring the row back.
-    const deletes = this.#order.writes.includes(null);
-    for (const write of queued) write.whenDue(this, true, due, deletes);
+    for (const write of queued) write.whenDue(undefined, due);
   }
 
   #leaveQueues(): void {
@@ -313,16 +311,17 @@ export class Commit implements Exchange {
     const { resend: lease } = namesOf(answer);
     if (typeof lease === 'number') {
       // Another member has aborted its batch. Nothing is wrong with this transaction or its coordinator.
-      if (lease !== 0) this.#reservation = new Reservation(lease, peer, this.#order);
+      if (lease === 0) return this.#resend();
+      this.#reservation = new Reservation(lease, peer, this.#order);
       return this.#route(null);
     }
     if (this.#isNearby && namesOf(answer)['redirected'] === true) {
       this.#wasRedirected = true;
       this.#obstacle = null;
-      return this.#route(null);
+      return this.#resend();
     }
     if (remedy === 'final') return this.#committer.commitFails(errorOf(answer));
-    if (remedy === 'refresh' && this.#router.epoch > this.#epoch) return this.#route(null); // The view has come before the answer.
+    if (remedy === 'refresh' && this.#router.epoch > this.#epoch) return this.#resend(); // The view has come before the answer.
     if (remedy === 'refresh') this.#router.refreshView(peer);
     if (isForOverload(answer)) return; // The node has used up the call's time.
     if (fieldsOf(answer).code === 'deadline-exceeded' && isTooLate(this.#router, this.#committer)) return; // The caller's deadline is next.
@@ -332,7 +331,12 @@ export class Commit implements Exchange {
     const resend = (): void => {
       if (leftMs() > marginMs) this.#route(remedy === 'elsewhere' ? peer : null);
     };
-    this.#later((fieldsOf(answer).code === 'not-ready' ? this.#committer.postponed?.(resend) : undefined) ?? resend);
+    this.#later(this.#committer.postponed?.(resend) ?? resend);
+  }
+
+  #resend(): void {
+    const resend = (): void => this.#route(null);
+    (this.#committer.postponed?.(resend) ?? resend)();
   }
 
   /** Asks the next node what became of the transaction. */

@@ -33,8 +33,14 @@ export function minimumOf(options: NextOptions | undefined): number {
   return checkRange('after', after, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER - 1) + 1;
 }
 
-/** `isSet`: the transaction has a pending write of the key. */
-export type Draw = (key: Key, minimum: number, isSet: boolean) => Promise<number>;
+/** The block would be allocated before that write commits, so numbers could repeat. */
+export function nextAfterWrite(key: Key): DtpError {
+  const message = `The key ${inspect(key)} has been changed in this transaction, which tx.next would not see.`;
+  const advice = 'To continue after existing ids, use tx.next(key, { after: highestId }).';
+  return new DtpError('invalid-argument', `${message} ${advice}`, { key });
+}
+
+export type Draw = (key: Key, minimum: number) => Promise<number>;
 
 /** Runs a separate transaction. */
 type Run = (fn: (tx: ReadAndWrite) => Promise<number>) => Promise<number>;
@@ -50,22 +56,13 @@ export class Numbers {
   readonly #nowMs: () => number;
   /** None is ever removed, because a counter remembers how far this client has come. */
   readonly #counters = new Map<EncodedKey, Counter>();
-  #warn: ((message: string) => void) | undefined;
 
-  constructor(run: Run, nowMs: () => number, warn: (message: string) => void) {
+  constructor(run: Run, nowMs: () => number) {
     this.#run = run;
     this.#nowMs = nowMs;
-    this.#warn = warn;
   }
 
-  next(key: Key, minimum: number, isSet: boolean): Promise<number> {
-    if (isSet) {
-      this.#warn?.(
-        `A transaction writes the key ${inspect(key)} and then calls tx.next, which does not see that write. ` +
-          'Numbers can repeat after the commit. To continue after existing ids, use tx.next(key, { after: highestId }).',
-      );
-      this.#warn = undefined;
-    }
+  next(key: Key, minimum: number): Promise<number> {
     const encoded = encodeKey(key);
     let counter = this.#counters.get(encoded);
     if (counter === undefined) {
@@ -99,13 +96,13 @@ export class DrawnNumbers {
   /** Returns the number source for one attempt, which replays earlier numbers in call order. */
   forRun(): Draw {
     const used = new Map<EncodedKey, number>();
-    return (key, minimum, isSet) => {
+    return (key, minimum) => {
       const encoded = encodeKey(key);
       const drawn = this.#drawn.get(encoded) ?? [];
       this.#drawn.set(encoded, drawn);
       const position = used.get(encoded) ?? 0;
       used.set(encoded, position + 1);
-      const draw = (): Promise<number> => this.#numbers.next(key, minimum, isSet);
+      const draw = (): Promise<number> => this.#numbers.next(key, minimum);
       // A retry may have read a higher id.
       const earlier = drawn[position]?.then((number) => (number >= minimum ? number : draw()));
       return (drawn[position] = earlier ?? draw());

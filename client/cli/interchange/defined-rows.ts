@@ -11,7 +11,7 @@ import { DtpError, type Database, type Key } from '../../index.ts';
 import { decodeKey, type EncodedKey } from '../../keys/keys.ts';
 import { spaceOf } from '../../keys/space.ts';
 import { decodeOf, strippedFieldsOf } from '../../keys/stored.ts';
-import { untilDeadline } from '../../data/calls/writes.ts';
+import { untilDeadline } from '../../data/calls/write-order.ts';
 import type { Definitions } from '../../definitions.ts';
 import { inHalves, inSlices } from '../../ranges/steps.ts';
 import type { Put } from '../../transaction/batch-call.ts';

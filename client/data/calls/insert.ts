@@ -1,12 +1,13 @@
 /** Writes a row under a new id. */
 import { expiring, expiryNames, type Expiry } from '../../keys/expiring.ts';
 import type { Key } from '../../keys/keys.ts';
+import { copyOfKey } from '../../keys/space.ts';
 import { encodeFor } from '../../keys/stored.ts';
 import { invalid, operationOptionNames, refuseUnknown, type WriteOptions } from '../../options.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
-import { untilDeadline } from './writes.ts';
+import { writeInOrder } from './write-order.ts';
 
 /** A space, a family, a space in a tenant, or any function that makes a key from the id. */
 export type KeyOfId<K extends Key = Key> = (id: string) => K;
@@ -24,7 +25,7 @@ export function newKey<K extends Key>(tx: Transaction, keyOf: KeyOfId<K>): K {
   const attempt = tx.attempt();
   const key = keyOf(attempt.nextId());
   const keys = insertedKeys.get(attempt) ?? [];
-  if (keys.push(key) === 1) {
+  if (keys.push(copyOfKey(key)) === 1) {
     insertedKeys.set(attempt, keys);
     attempt.beforeCommit('write', (closing) => {
       insertedKeys.delete(attempt);
@@ -53,15 +54,15 @@ export async function insert<K extends Key>(
   refuseUnknown(options, optionNames, 'the options of insert');
   let key: K | undefined;
   let bytes: Uint8Array | undefined;
-  const write = (tx: Transaction): K => {
+  const nextKey = (tx: Transaction): Key => {
     key = newKey(tx, keyOf);
     // Encoded once, because the caller may change the object before a retry.
     bytes ??= expiring(key, encodeFor(key, value), options);
-    tx.writeValue(key, bytes);
-    return key;
+    return (key = copyOfKey(key) as K);
   };
   try {
-    return await db.transaction(write, untilDeadline(options));
+    await writeInOrder(db, nextKey, (tx, own) => tx.writeValue(own, bytes as Uint8Array), options);
+    return key as K;
   } catch (error) {
     // Without the key, the caller could not find out whether the row exists.
     if (error instanceof DtpError && !error.definite) Object.assign(error.details, { key });

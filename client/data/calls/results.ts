@@ -7,6 +7,8 @@ import type { Router } from '../../connection/routing.ts';
 import { inspect } from '../../inspect.ts';
 import { expiryNames, type Expiry } from '../../keys/expiring.ts';
 import { encodeKey, type Key } from '../../keys/keys.ts';
+import { fitsRange } from '../../keys/schema-range.ts';
+import { spaceOf } from '../../keys/space.ts';
 import { operationOptionNames, refuseUnknown, type OperationOptions, type WriteOptions } from '../../options.ts';
 import { readAt } from '../../ranges/point-read.ts';
 import { routerOf } from '../../router-of.ts';
@@ -16,9 +18,10 @@ import { entryOf, type Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Value, Version } from '../../wire/messages/transaction.ts';
 import { kindOf } from '../../wire/values/value-kinds.ts';
+import { copyOfValue } from '../../wire/values/value-copy.ts';
 import type { Handle } from '../handle.ts';
-import { writeInOrder } from '../indexes/write-order.ts';
-import { untilDeadline } from './writes.ts';
+import { isIndexed } from '../indexes/maintenance.ts';
+import { writeInOrder } from './write-order.ts';
 
 /** What the `add`, `min` and `max` calls of a transaction left in a key. */
 export interface OperationResult<N> {
@@ -120,16 +123,18 @@ export async function add<N extends number | bigint>(
 ): Promise<OperationResult<Widened<N>>> {
   refuseUnknown(options, addOptionNames, 'the options of add');
   const { min, max, expireInMs, expireAt } = options;
-  const result = await writeInOrder(
-    db,
-    key,
-    (tx) => {
-      tx.add(key, delta, { min, max, expireInMs, expireAt });
-      return resultAfterCommit<Widened<N>>(routerOf(db), tx, key);
-    },
-    untilDeadline(options),
-  );
+  const bounds = { min, max, expireInMs, expireAt: copyOfValue(expireAt) };
+  const operate = (tx: Transaction, own: Key): OperationResult<Widened<N>> => {
+    tx.add(own, delta, bounds);
+    return resultAfterCommit(routerOf(db), tx, own);
+  };
+  const result = await writeInOrder(db, key, operate, options, readsBeforeAdding(key, delta) ? undefined : 'add');
   return { ...result };
+}
+
+function readsBeforeAdding(key: Key, delta: unknown): boolean {
+  const validator = spaceOf(key)?.validator;
+  return isIndexed(key) || (validator !== undefined && !fitsRange(validator.range, delta));
 }
 
 /** A `get` also works in a cluster that cannot read the past yet, and suffices unless the key has changed again. */

@@ -14,8 +14,8 @@ import { limits } from '../../wire/limits.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import type { Handle } from '../handle.ts';
 import { entriesOf } from '../indexes/entries.ts';
-import { keepExpiry } from './expiry.ts';
-import { untilDeadline } from './writes.ts';
+import { writeKeepingExpiry } from './expiry.ts';
+import { untilDeadline } from './write-order.ts';
 import { withProgress } from '../../partial-work.ts';
 
 /** A row's own expiry options replace those of the call. */
@@ -171,8 +171,8 @@ class RowWriter {
     this.#sent = rows.length;
     await this.#db.transaction((tx) => {
       for (const { key, value, keepsExpiry } of rows) {
-        tx.writeValue(key, value);
-        if (keepsExpiry) keepExpiry(tx, key);
+        if (keepsExpiry) writeKeepingExpiry(tx, key, value);
+        else tx.writeValue(key, value);
       }
     }, untilDeadline(this.#options));
     this.#written += rows.length;

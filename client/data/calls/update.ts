@@ -1,15 +1,15 @@
 /** Changes an existing row by a patch or a function. */
 import { inspect } from '../../inspect.ts';
+import { expiringLike } from '../../keys/expiring.ts';
 import { isPlainObject } from '../../keys/indexes.ts';
 import type { Key } from '../../keys/keys.ts';
 import { decodeOf, encodeFor } from '../../keys/stored.ts';
 import { checkOperationOptions, invalid, type WriteOptions } from '../../options.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
+import { copyOfValue } from '../../wire/values/value-copy.ts';
 import type { Handle } from '../handle.ts';
-import { writeInOrder } from '../indexes/write-order.ts';
-import { replaceValue } from './expiry.ts';
-import { untilDeadline } from './writes.ts';
+import { writeInOrder } from './write-order.ts';
 
 /** The top-level fields to replace. One that is `undefined` stays as it is. */
 export type Patch<Input> = Input extends object
@@ -19,14 +19,14 @@ export type Patch<Input> = Input extends object
 /** A patch, or a function that returns the new row. */
 export type Update<Value, Input = Value> = Patch<Input> | ((row: Value) => Input);
 
-type Change = (row: unknown) => unknown;
+type Change = (row: unknown, key: Key) => unknown;
 
-function changeOf(key: Key, update: unknown): Change {
-  if (typeof update === 'function') return update as Change;
+function changeOf(update: unknown): Change {
+  if (typeof update === 'function') return (row) => (update as (row: unknown) => unknown)(row);
   if (!isPlainObject(update))
     throw invalid('update', 'an object with the fields to replace, or a function of the row,', update);
-  const fields = Object.entries(update).filter(([, value]) => value !== undefined);
-  return (row) => {
+  const fields = Object.entries(copyOfValue(update)).filter(([, value]) => value !== undefined);
+  return (row, key) => {
     if (!isPlainObject(row)) {
       const message = `The row ${inspect(key)} is not an object, so a patch cannot change it. Pass a function instead.`;
       throw new DtpError('invalid-argument', message, { argument: 'update', key });
@@ -36,18 +36,16 @@ function changeOf(key: Key, update: unknown): Change {
   };
 }
 
-async function applyChange(tx: Transaction, key: Key, change: Change): Promise<unknown> {
-  const read = await tx.pendingValue(key);
-  // Another update of this key may have finished during the read.
-  const pending = tx.footprint.isWritten(key) ? tx.changeOf(key) : undefined;
-  const before = pending?.kind === 'write' ? pending.value : read;
-  if (before === null) throw new DtpError('row-absent', `The row ${inspect(key)} does not exist.`, { key });
-  const row = change(decodeOf(key, before));
-  if (row === undefined || row instanceof Promise)
-    throw invalid('update', `a function that returns the new row of ${inspect(key)} at once,`, row);
-  const after = encodeFor(key, row);
-  replaceValue(tx, key, before, after);
-  return decodeOf(key, after);
+function applyChange(tx: Transaction, given: Key, change: Change): Promise<unknown> {
+  return tx.withValue(given, (before, key) => {
+    if (before === null) throw new DtpError('row-absent', `The row ${inspect(key)} does not exist.`, { key });
+    const row = change(decodeOf(key, before), key);
+    if (row === undefined || row instanceof Promise)
+      throw invalid('update', `a function that returns the new row of ${inspect(key)} at once,`, row);
+    const after = encodeFor(key, row);
+    tx.writeValue(key, expiringLike(key, after, before), 'given');
+    return decodeOf(key, after);
+  });
 }
 
 /** A promise that knows whether anyone waits for it. `await` calls the `then` of a subclass. */
@@ -66,7 +64,7 @@ class Awaitable<T> extends Promise<T> {
 /** After a forgotten `await`, nobody would see that the update has failed, and the other writes would commit without it. */
 export function updateIn(tx: Transaction, key: Key, update: unknown): Promise<unknown> {
   const attempt = tx.attempt();
-  const updated = applyChange(tx, key, changeOf(key, update));
+  const updated = applyChange(tx, key, changeOf(update));
   const result = new Awaitable((resolve) => resolve(updated));
   // The function may throw before it awaits the result, which must not end the process.
   result.catch(() => {});
@@ -79,6 +77,6 @@ export function updateIn(tx: Transaction, key: Key, update: unknown): Promise<un
 
 export async function updateAlone(db: Handle, key: Key, update: unknown, options: WriteOptions = {}): Promise<unknown> {
   checkOperationOptions(options);
-  const change = changeOf(key, update);
-  return writeInOrder(db, key, (tx) => applyChange(tx, key, change), untilDeadline(options));
+  const change = changeOf(update);
+  return writeInOrder(db, key, (tx, own) => applyChange(tx, own, change), options);
 }

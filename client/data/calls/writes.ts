@@ -2,20 +2,21 @@
 import type { Startable } from '../../connection/begin.ts';
 import { expiring, renewalOf, valueExpiryNames, type Expiry } from '../../keys/expiring.ts';
 import type { Key } from '../../keys/keys.ts';
-import { spaceOf } from '../../keys/space.ts';
+import { copyOfKey, spaceOf } from '../../keys/space.ts';
 import { encodeFor } from '../../keys/stored.ts';
 import { checkOperationOptions, flagOf, invalid, operationOptionNames } from '../../options.ts';
-import type { TransactionOptions, WriteOptions } from '../../options.ts';
+import type { WriteOptions } from '../../options.ts';
 import { warnIfBypassed } from '../indexes/warnings.ts';
 import { routerOf } from '../../router-of.ts';
 import { WriteCall, type SetOptions, type Written } from '../../transaction/single.ts';
+import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import type { Handle } from '../handle.ts';
 import { isIndexed } from '../indexes/maintenance.ts';
-import { writeInOrder } from '../indexes/write-order.ts';
 import { SpaceWrite } from '../schemas/space-write.ts';
-import { keepExpiry, renew } from './expiry.ts';
+import { renew, writeKeepingExpiry } from './expiry.ts';
+import { writeInOrder } from './write-order.ts';
 
 interface Write {
   readonly key: Key;
@@ -30,11 +31,6 @@ interface Write {
 type Condition = number | 'absent' | 'present' | 'any';
 
 const setOptionNames = { ...operationOptionNames, ...valueExpiryNames };
-
-/** Like a plain write, these calls are bounded by their deadline alone. */
-export function untilDeadline({ timeoutMs, signal, protocol, maxAttempts }: TransactionOptions): TransactionOptions {
-  return { timeoutMs, signal, protocol, maxAttempts: maxAttempts ?? Number.MAX_SAFE_INTEGER };
-}
 
 export function setting(key: Key, value: unknown, options: SetOptions | undefined): Write {
   if (options === undefined) return { key, value: encodeFor(key, value), operation: undefined, options };
@@ -72,13 +68,18 @@ export function callFor(db: Handle, write: Write): Startable<Written | undefined
       ? new WriteCall(router, key, value, options, operation)
       : new SpaceWrite(db, key, value, options, operation);
   warnIfBypassed(router, key);
-  return operation === undefined ? call : { begin: () => onNode(db, call, write) };
+  return operation === undefined ? call : { begin: () => onNode(db, call, { ...write, key: copyOfKey(key) }) };
 }
 
 export async function expire(db: Handle, key: Key, expiry: Expiry | null, options?: WriteOptions): Promise<boolean> {
   checkOperationOptions(options);
   return (
-    (await callFor(db, { key, value: renewalOf(key, expiry), operation: 'expire', options }).begin()) !== undefined
+    (await callFor(db, {
+      key,
+      value: renewalOf(key, expiry),
+      operation: 'expire',
+      options: options && { ...options },
+    }).begin()) !== undefined
   );
 }
 
@@ -105,29 +106,25 @@ export function checkVersion(version: unknown): number {
 
 /** Resolves to undefined if the condition does not hold, or if `expire` finds no value. */
 export async function inTransaction(db: Handle, condition: Condition, write: Write): Promise<Written | undefined> {
-  const { key, value, operation, options = {} } = write;
+  const { value, operation, options = {} } = write;
   let written: Written | undefined;
-  await writeInOrder(
-    db,
-    key,
-    async (tx) => {
-      if (condition !== 'any') {
-        const stored = await tx.committedValue(key);
-        const holds =
-          stored.value === null ? condition === 'absent' : condition === 'present' || condition === stored.version;
-        if (!holds) return;
-      }
-      if (operation === 'expire') {
-        if (!(await renew(tx, key, value))) return;
-      } else if (value === null) tx.delete(key);
-      else tx.writeValue(key, value);
-      if (operation === 'replace') keepExpiry(tx, key);
-      tx.attempt().afterOutcome((outcome) => {
-        if (outcome.kind === 'committed')
-          written = { version: outcome.version as number, transaction: tx.name as string };
-      });
-    },
-    untilDeadline(options),
-  );
+  const change = async (tx: Transaction, key: Key): Promise<void> => {
+    if (condition !== 'any') {
+      const stored = await tx.committedValue(key);
+      const holds =
+        stored.value === null ? condition === 'absent' : condition === 'present' || condition === stored.version;
+      if (!holds) return;
+    }
+    if (operation === 'expire') {
+      if (!(await renew(tx, key, value))) return;
+    } else if (value === null) tx.delete(key);
+    else if (operation === 'replace') writeKeepingExpiry(tx, key, value);
+    else tx.writeValue(key, value);
+    tx.attempt().afterOutcome((outcome) => {
+      if (outcome.kind === 'committed')
+        written = { version: outcome.version as number, transaction: tx.name as string };
+    });
+  };
+  await writeInOrder(db, write.key, change, options);
   return written;
 }

@@ -1,7 +1,6 @@
 /** What one database handle remembers about indexes. */
 import { perRouter } from '../../connection/per-router.ts';
 import type { Index } from '../../keys/indexes.ts';
-import type { EncodedKey } from '../../keys/keys.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import type { WarningCode } from '../../wire/warnings.ts';
 import type { Coverage } from './coverage.ts';
@@ -21,6 +20,4 @@ export const indexStateOf = perRouter(() => ({
   firstWrites: new WeakMap<SpaceDefinition, Promise<void>>(),
   /** The attempts that must still find only new keys before inserts skip their reads. A space starts at 1. */
   insertWaits: new WeakMap<SpaceDefinition, number>(),
-  /** By key: resolves when all indexed writes so far have ended. */
-  lastWrites: new Map<EncodedKey, Promise<void>>(),
 }));

@@ -57,9 +57,11 @@ export function completeBeforeCommit(db: Handle<unknown>, tx: Transaction, key: 
   rows.set(encodeKey(key), key);
 }
 
-/** Includes all indexed rows that the attempt has changed so far. */
+/** Includes all indexed rows that the attempt has changed so far, or waits to change. */
 export function rowsChangedBy(tx: Transaction): ReadonlyMap<EncodedKey, Key> {
-  return changedRows.get(tx.attempt()) ?? new Map();
+  const rows = changedRows.get(tx.attempt()) ?? new Map<EncodedKey, Key>();
+  const queued = tx.queuedKeys.filter(isIndexed).map((key) => [encodeKey(key), key] as const);
+  return queued.length === 0 ? rows : new Map([...rows, ...queued]);
 }
 
 /** The coordinator checks the holder of a global entry. */

@@ -7,7 +7,7 @@ import { routerOf } from '../../router-of.ts';
 import { readCopy } from '../spaces/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { familyOf } from '../../wire/placement/families.ts';
-import { untilDeadline } from '../calls/writes.ts';
+import { untilDeadline } from '../calls/write-order.ts';
 import type { Handle } from '../handle.ts';
 import { entryValue } from './entries.ts';
 import { claimsOf } from '../spaces/claims.ts';

@@ -1,6 +1,6 @@
 /** Validates the results of `add`, `min` and `max` against the schemas of their keys. */
 import type { Key } from '../../keys/keys.ts';
-import type { NumberRange } from '../../keys/schema-range.ts';
+import { fitsRange, type NumberRange } from '../../keys/schema-range.ts';
 import { spaceOf } from '../../keys/space.ts';
 import { convertedOf } from '../../keys/stored.ts';
 import type { Entry, Operate } from '../../transaction/footprint.ts';
@@ -58,9 +58,7 @@ export class OperationChecks {
 function boundedBy(range: NumberRange | undefined, { operations }: Operate): Operate | undefined {
   const last = operations.at(-1);
   if (range === undefined || last === undefined) return undefined;
-  const fits = (operand: unknown): boolean =>
-    typeof operand === range.type && (!range.isInteger || Number.isSafeInteger(operand));
-  if (!operations.every(({ operand }) => fits(decodeValue(withoutExpiry(operand))))) return undefined;
+  if (!operations.every(({ operand }) => fitsRange(range, decodeValue(withoutExpiry(operand))))) return undefined;
   const { min, max } = range;
   const raisesMin = min !== undefined && (last.min === null || (decodeValue(last.min) as number) < min);
   const lowersMax = max !== undefined && (last.max === null || (decodeValue(last.max) as number) > max);

@@ -26,8 +26,6 @@ export class SpaceWriter {
   outdatedVersion = 0;
   /** The same for a row with an undeclared field. That ends by itself, because a migration may have dropped the field. */
   readsRowsUntilMs = -Infinity;
-  /** A node has refused a single write over a newer row. */
-  hasMetNewerRow = false;
   /** When the handle last asked whether a migration has ended. */
   askedAtMs = -Infinity;
   /** When to look again for built indexes that a definition lacks. */

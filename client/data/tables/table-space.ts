@@ -51,7 +51,7 @@ export async function tableSpace<Value = Record<string, unknown>, Input = Value>
     const isOperand =
       definition.timeToLive?.attribute === '$value' &&
       tx.pendingChanges().some((change) => change.kind === 'operation' && encodeKey(change.key) === encodeKey(key));
-    if (value === null || (!isOperand && (await hasChosenExpiry(tx, key, value)))) return space;
+    if (value === null || (!isOperand && hasChosenExpiry(tx, key, value))) return space;
     const current = inSpace(space, [...(key as Parts)]);
     const expireAt = expiryOf(definition, current, decodeOf(key, value), routerOf(db).environment.clock.wallMs());
     if (expireAt !== undefined) tx.writeValue(current, expiring(key, value, { expireAt }));

@@ -27,7 +27,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { endOfKeys } from '../../wire/placement/key-range.ts';
-import { untilDeadline } from '../calls/writes.ts';
+import { untilDeadline } from '../calls/write-order.ts';
 import type { Handle } from '../handle.ts';
 import { releaseGlobal } from '../indexes/global-entries.ts';
 import { firstWhere } from '../../wire/first-where.ts';
