@@ -19,6 +19,7 @@ export interface IndexSpan {
   readonly unlimited: { readonly from: EncodedKey; readonly to: EncodedKey };
   /** What stays the same when only the values of the bounds move. Undefined without such bounds. */
   readonly scope: string | undefined;
+  readonly form: LookupForm;
   /** The bounds are `{}`, or one of them is named and undefined. */
   readonly lacksBound: boolean;
   /** The index is unique, and `from` is the key of the entry for exactly the given parts. */
@@ -89,6 +90,7 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[],
     prefix,
     unlimited,
     scope: areEqual || (start ?? after ?? end ?? through) === undefined ? undefined : `${prefix} ${startsWith ?? ''}`,
+    form,
     lacksBound: hasBounds && values.length < Math.max(1, names.filter((name) => name in bounds).length),
     isOfOneValue: index.isUnique && !hasBounds && parts.length > 0,
   };

@@ -55,6 +55,8 @@ export class Pager {
   onlyPageFlag = 0;
   /** A node has used that flag, so no later page may be read at `moment`. */
   isOnlyPage = false;
+  /** If false, the later pages of a lookup come without the rows of their entries. */
+  needsRows = true;
 
   constructor(router: Router, ask: Ask, scan: Scan) {
     this.#router = router;
@@ -191,6 +193,7 @@ export class Pager {
     const isLong = this.#rows >= limits.pageRowsMax && this.#scan.isUrgent !== true;
     let flags = this.#scan.flags | moreFlags;
     if (isLong) flags |= RangeFlag.bulk | RangeFlag.hold;
+    if (!this.needsRows && at !== NEWEST) flags &= ~RangeFlag.lookup;
     if (isDate) flags |= RangeFlag.date;
     return {
       route: this.#route,

@@ -7,6 +7,7 @@ import type { Row } from '../../ranges/rows.ts';
 import type { Selector } from '../../ranges/selector.ts';
 import { limits } from '../../wire/limits.ts';
 import type { Handle } from '../handle.ts';
+import { goesBack } from '../indexes/first-matches.ts';
 
 export interface PageOptions<Value = unknown, K = Parts> extends ListOptions<Value, K> {
   /** Rows per page. */
@@ -33,7 +34,8 @@ export async function page(db: Handle<unknown>, selector: Selector, options: Pag
   const isReverse = flagOf('reverse', options.reverse);
   const reverse = cursor === undefined ? isReverse : isReverseCursor(cursor);
   // One more row shows whether another page follows.
-  const list = db.list(selector, { ...options, cursor, reverse, limit: limit + 1 });
+  const listOptions = { ...options, cursor, reverse, limit: limit + 1, [goesBack]: reverse !== isReverse };
+  const list = db.list(selector, listOptions);
   list.mismatchesMax = mismatchesMax;
   const rows: Row[] = [];
   for await (const row of list) if (rows.push(row) === limit) break;

@@ -1,5 +1,4 @@
 /** `deleteAll` of a lookup. */
-import { encodeKey } from '../../keys/keys.ts';
 import { lookupOf, type LookupDefinition } from '../../keys/space.ts';
 import { deleteOptionsOf, deletionProgress, type DeleteAllOptions } from '../../ranges/delete-all.ts';
 import { lookupPageRows } from './lookup.ts';
@@ -19,24 +18,19 @@ export async function deleteFound(db: Handle, lookup: Selector, options: DeleteA
       'To delete without that bound, leave it out, or add { everything: true }. For the whole index, use .range().';
     throw new DtpError('invalid-argument', message, { argument: 'selector', space: index.space, index: index.name });
   }
-  if (dryRun) {
-    const keys = new Set<string>();
-    for await (const { key } of db.list(lookup, { timeoutMs: calls.timeoutMs, signal: calls.signal }))
-      keys.add(encodeKey(key));
-    return keys.size;
-  }
+  if (dryRun) return db.count(lookup, { timeoutMs: calls.timeoutMs, signal: calls.signal });
   let deleted = 0;
   let isDone = false;
   const deletePage = async ({ length: limit }: readonly unknown[]): Promise<void> => {
     if (isDone) return;
-    const [found, distinct] = await db.transaction(async (tx) => {
+    const found = await db.transaction(async (tx) => {
       const rows = await tx.list(lookup, { limit }).toArray();
       for (const { key } of rows) tx.delete(key);
-      return [rows.length, new Set(rows.map(({ key }) => encodeKey(key))).size];
+      return rows.length;
     }, calls);
     isDone = found < limit;
-    deleted += distinct;
-    if (distinct > 0) onProgress?.(deleted);
+    deleted += found;
+    if (found > 0) onProgress?.(deleted);
   };
   const deletePages = async (): Promise<number> => {
     while (!isDone) await inHalves(Array.from({ length: lookupPageRows }), deletePage);

@@ -17,6 +17,7 @@ import { noPackedRows, RowReader, summaryOf, unpackRows, type PackedRows } from 
 import { NEWEST, RangeFlag } from '../../wire/messages/range-messages.ts';
 import type { Value, Version } from '../../wire/messages/transaction.ts';
 import { mismatchError } from './coverage.ts';
+import { FirstMatches, goesBack } from './first-matches.ts';
 import {
   isStillTrusted,
   isVersioned,
@@ -43,6 +44,8 @@ export interface Target extends Stored {
   readonly entryVersion?: Version | undefined;
   /** The result of `missingEntryOf`. */
   readonly missingEntry?: EncodedKey | undefined;
+  /** For a row that is not committed yet: the version from which its expiry counts. */
+  readonly writtenAt?: Version;
 }
 
 /**
@@ -61,7 +64,8 @@ export async function missingEntryOf(
 }
 
 /**
- * Undefined if the entry is stale, because its row was changed without the definition of the space or has expired.
+ * Undefined if the entry is stale, because its row was changed without the definition of the space or has expired. Also
+ * undefined if the row is listed at another of its entries.
  *
  * @throws DtpError `index-not-built` if the entry was written for the row as it is, so that its writer read the row differently.
  */
@@ -71,10 +75,11 @@ export function rowOfEntry(
   entry: EncodedKey,
   target: Target,
   options: RowOptions,
-  writtenAt = target.version,
+  firsts?: FirstMatches,
 ): Row | undefined {
+  if (firsts?.isKnownRepeat(entry, target.key) === true) return undefined;
   const key = inSpace(space, decodeParts(target.key));
-  const found = entryOf(key, target.version, target.value, writtenAt);
+  const found = entryOf(key, target.version, target.value, target.writtenAt ?? target.version);
   if (found === undefined) return undefined;
   let entries: ReadonlyMap<EncodedKey, unknown>;
   try {
@@ -87,7 +92,9 @@ export function rowOfEntry(
     warnOfSkipped(router, index, error);
     return undefined;
   }
-  if (entries.has(entry) || entries.has(target.missingEntry ?? entry)) {
+  const own = entries.has(entry) ? entry : target.missingEntry;
+  if (own !== undefined && entries.has(own)) {
+    if (firsts?.isFirst(own, target.key, entries) === false) return undefined;
     const { version, expiresAt } = found;
     const value = needsValues(options) ? found.value : undefined;
     return expiresAt === undefined ? { key, value, version } : { key, value, version, expiresAt };
@@ -120,11 +127,12 @@ export function lookupSource(
   lookup: LookupDefinition,
   entries: Pager,
   builtAt: Moment,
-  options: RowOptions & OperationOptions,
+  options: RowOptions & OperationOptions & { readonly [goesBack]?: boolean },
 ): RowSource<Row> {
   const calls = { timeoutMs: options.timeoutMs, signal: options.signal };
   const isPresent = entries.moment.at === NEWEST;
   const isLocal = (): boolean => entries.moment.staleMs !== undefined;
+  const firsts = new FirstMatches(lookup, (options.reverse === true) !== (options[goesBack] === true));
   let targets: Map<EncodedKey, Target> | null = null;
 
   const readOne = (key: EncodedKey): Promise<Stored> => readAt(router, key, entries.moment, calls);
@@ -134,7 +142,7 @@ export function lookupSource(
       ? Promise.all(keys.map(async (key) => [key, await readOne(key)] as const))
       : readMany(router, asking(router, calls), keys, entries.moment);
 
-  const targetsOf = async ({ rows, rowsAt = noPackedRows, isPoint }: Page): Promise<Map<EncodedKey, Target>> => {
+  const targetsOf = async ({ rows, count, rowsAt = noPackedRows, isPoint }: Page): Promise<Map<EncodedKey, Target>> => {
     const stored = byKey(rowsAt);
     const isExact = mustMatch(lookup, trust);
     const space = spaceIdOf(lookup.space.name);
@@ -142,8 +150,11 @@ export function lookupSource(
     for (const reader = new RowReader(rows); reader.hasRow; reader.advance()) {
       const key = rowKeyAt(reader, space, lookup.space.tenant !== undefined);
       const upTo = isExact && reader.bareCell === 0 ? Infinity : reader.version;
-      if (key !== null) pointers.push({ entry: reader.key, entryVersion: isPoint === true ? undefined : upTo, key });
+      if (key === null || firsts.isKnownRepeat(reader.key, key)) continue;
+      pointers.push({ entry: reader.key, entryVersion: isPoint === true ? undefined : upTo, key });
     }
+    // The nodes would send a wide row again with every page.
+    entries.needsRows = 2 * pointers.length >= count;
     const lacking = pointers.filter(({ key }) => !stored.has(key)).map(({ key }) => key);
     if (lacking.length > 0) for (const [key, row] of await readRows(lacking)) stored.set(key, row);
     const found = new Map<EncodedKey, Target>();
@@ -197,10 +208,11 @@ export function lookupSource(
 
   const nextPage = async (limit: number): Promise<Page> => {
     const isFirst = confirmedAt === undefined;
-    const rows = Math.min(limit, options.pageSize ?? lookupPageRows);
+    const rows = firsts.entriesFor(limit, options.pageSize ?? lookupPageRows);
     const page = await (isFirst ? firstPage(rows) : entries.next(rows));
     // The row of a point read counts only if it has the unique value, so the index need not be complete.
     const isScan = page.isPoint !== true;
+    if (page.at !== confirmedAt) firsts.forgetRows();
     if (isScan) await confirm(page);
     targets = await targetsOf(page);
     if (isFirst && isPresent && isScan) noteUse(router, lookup.index);
@@ -209,7 +221,7 @@ export function lookupSource(
 
   const rowAt = (entry: EncodedKey): Row | undefined => {
     const target = targets?.get(entry);
-    return target ? rowOfEntry(router, lookup, entry, target, options) : undefined;
+    return target ? rowOfEntry(router, lookup, entry, target, options, firsts) : undefined;
   };
 
   /** By entry, the rows of a list that ends with its first page. */
@@ -246,9 +258,22 @@ function allRowsOf(
   }
 }
 
+/** The last part of an entry in an index that is not unique: the key of its row, as bytes. */
+const rowPart = /^\x01(?:[^\0]|\0\xff)*\0$/;
+
+/** Whether the lookup has given the whole value of each entry. No two such entries belong to one row. */
+function areOfWholeValue({ index, prefix }: LookupDefinition, entries: PackedRows): boolean {
+  for (const reader = new RowReader(entries); reader.hasRow; reader.advance()) {
+    const rest = reader.key.slice(prefix.length);
+    if (index.isUnique ? rest !== '' : !rowPart.test(rest)) return false;
+  }
+  return true;
+}
+
 /**
  * Counts the rows of a lookup without reading them: under a version, a clean index has exactly the entries of the rows. Resolves to
- * undefined where an entry can outlive its row. The deletion of a tenant removes the rows first, and expiries are separate commits.
+ * undefined where a row can have two entries in the range, or an entry can outlive its row. The deletion of a tenant removes the rows
+ * first, and expiries are separate commits.
  */
 async function countEntries(
   router: Router,
@@ -259,6 +284,8 @@ async function countEntries(
   const { moment } = entries;
   const { versioning, tenant } = lookup.space;
   if (versioning === undefined || tenant !== undefined || moment.staleMs !== undefined) return undefined;
+  const hasOnePerRow = lookup.index.isOfTable || lookup.index.declaration?.hasEach === false;
+  if (!hasOnePerRow && lookup.form === 'range') return undefined;
   const trust = await requireBuilt(router, lookup, moment, calls);
   if (!isBuiltState(trust?.state) || trust.state.isClean !== true || !isConfirmed(trust.state, lookup))
     return undefined;
@@ -267,6 +294,7 @@ async function countEntries(
   while (!entries.isDone) {
     const page = await entries.next(limits.pageRowsMax);
     if (summaryOf(page.rows).firstDueMs !== Infinity) return undefined;
+    if (!hasOnePerRow && !areOfWholeValue(lookup, page.rows)) return undefined;
     if (page.at !== confirmedAt && !isStillTrusted(router, trust))
       await requireBuiltForPage(router, lookup, { trust, moment: entries.moment }, calls);
     confirmedAt = page.at;

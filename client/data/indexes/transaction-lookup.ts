@@ -23,12 +23,12 @@ import { flagsOf, rowOptionNames, type Row, type RowOptions, type Rows } from '.
 import { selectionOf, type Selector } from '../../ranges/selector.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
-import { instantAt } from '../../wire/instants.ts';
 import { packRows, type RowReader } from '../../wire/messages/packed-rows.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { Handle } from '../handle.ts';
 import { validateLookup } from './tenant-lookup.ts';
 import { entriesOf } from './entries.ts';
+import { FirstMatches } from './first-matches.ts';
 import { attemptsLeftMin } from './inserts.ts';
 import { rowsChangedBy } from './maintenance.ts';
 import { rowsOfSpace } from '../spaces/scan.ts';
@@ -60,11 +60,9 @@ export function lookUp(
     rowKeyAt(reader, space, lookup.space.tenant !== undefined),
     reader.bareCell === 0 && mustMatch(lookup, trust) ? Infinity : reader.version,
   ];
-  const committed = tx.lists.list(
-    selector,
-    { reverse, pageSize: Math.max(1, where === undefined ? Math.min(pageSize, limit) : pageSize) || 1 },
-    { triesPoint, decode },
-  );
+  const firsts = new FirstMatches(lookup, reverse);
+  const nextPageSize = (): number => firsts.entriesFor(where === undefined ? Math.max(1, limit) : pageSize, pageSize);
+  const committed = tx.lists.list(selector, { reverse }, { triesPoint, decode, pageSize: nextPageSize });
   const changed = new Set(rowsChangedBy(tx).keys());
   const ownEntries = pendingEntries(tx, lookup);
   ownEntries.catch(() => {}); // The first page reports it, if the caller asks for one.
@@ -101,6 +99,7 @@ export function lookUp(
     own = own.filter((found) => !isReached(found));
     const fetched = entries
       .filter((found): found is [EncodedKey, EncodedKey, Version] => found[1] !== null && !changed.has(found[1]))
+      .filter(([entry, key]) => !firsts.isKnownRepeat(entry, key))
       .map(async ([entry, key, entryVersion]): Promise<Found> => {
         const { version, value } = await read(key);
         const missingEntry = hasOwnForm(lookup.index, entry, key)
@@ -123,8 +122,8 @@ export function lookUp(
       },
       row: ({ key }) => {
         const target = targets.get(key) as Target;
-        const writtenAt = target.version || instantAt(router.environment.clock.wallMs());
-        return rowOfEntry(router, lookup, key, target, options, writtenAt);
+        const timed = target.version === 0 ? { writtenAt: tx.lists.presumedVersion, ...target } : target;
+        return rowOfEntry(router, lookup, key, timed, options, firsts);
       },
     },
     { ...options, pageSize },

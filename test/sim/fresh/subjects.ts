@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { Life } from '../backup-life/life.ts';
 import { useVirtualTime } from '../backup-life/machine.ts';
 import { useNoSettings } from '../backup-life/process.ts';
-import { tryLookups, tryTenantLookups } from '../lookups/runs.ts';
+import { tryLookups, tryMarkedLookups, tryTenantLookups } from '../lookups/runs.ts';
 import { drawPlan } from '../plan/plan.ts';
 import { tryDecidingBank } from '../planted/deciding-bank.ts';
 import { tryJointBank } from '../planted/joint-bank.ts';
@@ -93,5 +93,9 @@ export const subjects: Record<string, Record<string, Simulation>> = {
     tenants: (seed) => liveThroughSchemaChanges(seed, true),
   },
   joins: { joint: withoutFailures(tryJointBank), deciding: withoutFailures(tryDecidingBank) },
-  lookups: { spaces: withoutFailures(tryLookups), tenants: withoutFailures(tryTenantLookups) },
+  lookups: {
+    spaces: withoutFailures(tryLookups),
+    tenants: withoutFailures(tryTenantLookups),
+    marks: withoutFailures(tryMarkedLookups),
+  },
 };

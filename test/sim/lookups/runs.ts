@@ -11,15 +11,16 @@ import { Nemesis } from '../nemesis.ts';
 import { operate } from '../operator.ts';
 import type { Plan } from '../plan/plan.ts';
 import { scenarioPlan } from '../planted/scenarios.ts';
+import { markedLookups } from '../workloads/lookups.ts';
 import { workloads } from '../workloads/registry.ts';
 import type { Findings } from '../workloads/workload.ts';
 
 export const situations = ['lag', 'five nodes', 'faults', 'move', 'level 5', 'no version'] as const;
 const durationMs = 200;
 
-function planOf(seed: number, inTenants: boolean): Plan {
+function planOf(seed: number, inTenants: boolean, hasMarks: boolean): Plan {
   const random = new Random(`lookups ${seed}`);
-  const situation = situations[seed % (inTenants ? situations.indexOf('level 5') : situations.length)];
+  const situation = situations[seed % (inTenants || hasMarks ? situations.indexOf('level 5') : situations.length)];
   const isVersioned = situation !== 'level 5' && situation !== 'no version';
   const plan = scenarioPlan(
     'cachingClients',
@@ -71,15 +72,17 @@ function planOf(seed: number, inTenants: boolean): Plan {
 export async function runLookups(
   seed: number,
   inTenants = false,
+  hasMarks = false,
 ): Promise<Findings & { readonly epochs: number; readonly paths: Set<string> }> {
-  const plan = planOf(seed, inTenants);
+  const plan = planOf(seed, inTenants, hasMarks);
   const world = new World({ seed: plan.seed });
   const random = new Random(plan.seed);
   const epochs = new Set<number>();
   const cluster = new SimCluster(world, plan.shape, plan.conditions);
   const chronicle = new Chronicle(world, plan);
   const nemesis = new Nemesis(cluster, plan.injections);
-  const workload = workloads[plan.workload]!(random, () => world.nowMs, chronicle);
+  const makeWorkload = hasMarks ? markedLookups(inTenants) : workloads[plan.workload]!;
+  const workload = makeWorkload(random, () => world.nowMs, chronicle);
   // The names of an answer show which path has produced it.
   const paths = new Set<string>();
   const note = (message: Message): unknown =>
@@ -123,3 +126,7 @@ export const tryLookups = async (seed: number): Promise<readonly string[]> => (a
 
 export const tryTenantLookups = async (seed: number): Promise<readonly string[]> =>
   (await runLookups(seed, true)).failures;
+
+/** Every situation occurs both in tenants and outside. */
+export const tryMarkedLookups = async (seed: number): Promise<readonly string[]> =>
+  (await runLookups(seed, seed % 8 >= 4, true)).failures;

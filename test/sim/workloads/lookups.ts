@@ -2,6 +2,7 @@
  * Members are found by their keys, by a unique e-mail address and by their team. Most updates change no indexed value. Guests are
  * members that expire, and some updates are decided by another database, which holds their keys meanwhile.
  */
+import { isDeepStrictEqual } from 'node:util';
 import {
   space,
   tenant,
@@ -56,23 +57,37 @@ const kinds = [
 
 /** The first client mostly reads, so that it often meets the recent writes of the others. */
 const reads = ['getMany', 'first', 'list'] as const;
+const markReads = ['listMarks', 'listMarks', 'listMarks', 'findMarks', 'findMarks'] as const;
 const reports = ['report', 'report'] as const;
 const writes = ['update', 'updatePair', 'updatePair'] as const;
 
 type Layout = 'plain' | 'versioned' | 'tenants';
 
-const indexes = {
-  by: { email: (row: Member) => row.email, team: (row: Member) => row.team },
-  unique: ['email'],
-} as const;
-const spaceFor = (isVersioned: boolean) =>
-  space<Member, 'email' | 'team'>('member', { ...(isVersioned && { version: 1 }), ...indexes });
+/** A row's values in the index `mark`. Those of some rows are so many that a list remembers the first. */
+const marksOf = ({ id, email, team }: Member): number[] =>
+  Array.from({ length: id % 2 === 0 ? 3 : 8 }, (_, i) => (email + i * (1 + 2 * team)) % 10);
+
+type Name = 'email' | 'team' | 'mark';
+const computed = { email: (row: Member) => row.email, team: (row: Member) => row.team };
+/** Only a declaration shows that a lookup has the whole value. */
+const marked = { ...computed, email: 'email', mark: (row: Member) => new Set(marksOf(row)) } as const;
 const club = tenant<[number]>('club');
-const inClubs = club.space<Member, 'email' | 'team'>('member', { ...indexes, global: ['email', 'team'] });
+
+function spacesOf(layout: Layout, hasMarks: boolean) {
+  const by = (hasMarks ? marked : computed) as typeof marked;
+  const indexes = { by, unique: ['email'] } as const;
+  return {
+    member: space<Member, Name>('member', { ...(layout === 'versioned' && { version: 1 }), ...indexes }),
+    inClubs: club.space<Member, Name>('member', { ...indexes, global: Object.keys(by) as Name[] }),
+  };
+}
+
 const clubOf = (id: number): number => Number(id === 1);
 
 class Lookups implements Workload {
-  readonly #member: ReturnType<typeof spaceFor>;
+  readonly #member: ReturnType<typeof spacesOf>['member'];
+  readonly #inClubs: ReturnType<typeof spacesOf>['inClubs'];
+  readonly #hasMarks: boolean;
   readonly #inTenants: boolean;
   readonly #chronicle: Chronicle;
   readonly #recorder: Recorder<Access>;
@@ -84,8 +99,9 @@ class Lookups implements Workload {
   readonly #failures: string[] = [];
   #attempts = 0;
 
-  constructor(layout: Layout, chronicle: Chronicle) {
-    this.#member = spaceFor(layout === 'versioned');
+  constructor(layout: Layout, chronicle: Chronicle, hasMarks = false) {
+    ({ member: this.#member, inClubs: this.#inClubs } = spacesOf(layout, hasMarks));
+    this.#hasMarks = hasMarks;
     this.#inTenants = layout === 'tenants';
     this.#chronicle = chronicle;
     this.#recorder = new Recorder(() => chronicle.nowMs);
@@ -101,6 +117,7 @@ class Lookups implements Workload {
       ...kinds,
       ...(client.name === 'c1' ? [...reads, ...reads] : writes),
       ...(this.#inTenants ? reports : []),
+      ...(this.#hasMarks ? markReads : []),
     ]),
   ): Promise<void> {
     const { options, done } = client.terms();
@@ -165,10 +182,34 @@ class Lookups implements Workload {
     );
   }
 
+  /** The list, its count and its pages in both directions must agree. */
+  async listMarks({ client: { db, random }, options, saw }: Call): Promise<void> {
+    const { lookup, reverse, check } = this.#marks(random, saw);
+    const list = db.list(lookup, { ...options, reverse, pageSize: random.pick([2, 100]) });
+    const all = await list.toArray();
+    const then = { ...options, at: list.at };
+    const shape = { ...then, reverse, limit: random.pick([1, 2]) };
+    const there = [await db.page(lookup, shape)];
+    for (let cursor; (cursor = there.at(-1)!.next);) there.push(await db.page(lookup, { ...shape, cursor }));
+    const back = there.slice(-1);
+    for (let cursor; (cursor = back[0]!.previous);) back.unshift(await db.page(lookup, { ...shape, cursor }));
+    const [onward, backward] = [there, back].map((pages) => pages.map(({ rows }) => rows));
+    const count = await db.count(lookup, then);
+    if (!isDeepStrictEqual([onward!.flat(), backward, count], [all, onward, all.length]))
+      this.#failures.push(`wrong-pages: ${JSON.stringify({ all, onward, backward, count })}`);
+    check(all);
+  }
+
+  async findMarks({ client: { db, random }, options, saw }: Call): Promise<void> {
+    const { lookup, reverse, check } = this.#marks(random, saw);
+    const shape = { reverse, pageSize: random.pick([3, 100]) };
+    check(await db.transaction((tx) => tx.list(lookup, shape).toArray(), options));
+  }
+
   /** Like any snapshot, that of a tenant does not wait for held rows. */
   async report({ client: { db, random }, options, saw }: Call): Promise<void> {
     const { by, has, tenant: own } = this.#scope(random);
-    const selector = own === undefined ? inClubs.all : random.pick([own, by.team.range()]);
+    const selector = own === undefined ? this.#inClubs.all : random.pick([own, by.team.range()]);
     const read = (tx: Transaction) => tx.list<Member>(selector, { pageSize: 2 }).toArray();
     saw(
       has,
@@ -260,14 +301,31 @@ class Lookups implements Workload {
   }
 
   readonly #key = (id: number) =>
-    this.#inTenants ? inClubs.in(clubOf(id))(id) : id % 3 === 0 ? this.#member.family(id)(0) : this.#member(id);
+    this.#inTenants ? this.#inClubs.in(clubOf(id))(id) : id % 3 === 0 ? this.#member.family(id)(0) : this.#member(id);
 
   /** The indexes of one tenant or of all rows, and the rows that they cover. */
   #scope(random: Client['random']) {
     const own = this.#inTenants ? random.pick([0, 0, 1, undefined]) : undefined;
     if (own === undefined)
-      return { by: (this.#inTenants ? inClubs : this.#member).by, has: () => true, tenant: undefined };
-    return { by: inClubs.in(own).by, has: ({ id }: Member) => clubOf(id) === own, tenant: club(own) };
+      return { by: (this.#inTenants ? this.#inClubs : this.#member).by, has: () => true, tenant: undefined };
+    return { by: this.#inClubs.in(own).by, has: ({ id }: Member) => clubOf(id) === own, tenant: club(own) };
+  }
+
+  /** A range of marks. `check` compares the order of its rows, and leaves it to the sighting that each is there once. */
+  #marks(random: Client['random'], saw: Call['saw']) {
+    const { by, has } = this.#scope(random);
+    const start = random.below(7);
+    const end = start + random.pick([2, 4, 10]);
+    const reverse = random.chance(0.5);
+    const matchesOf = (row: Member): number[] => marksOf(row).filter((mark) => mark >= start && mark < end);
+    const check = (rows: readonly Row<Member>[]): void => {
+      const members = rows.map(({ value }) => value);
+      const places = members.map((row) => Math.min(...matchesOf(row).map((mark) => (reverse ? -mark : mark))));
+      if (places.some((place, i) => place < (places[i - 1] ?? place)))
+        this.#failures.push(`wrong-order: ${JSON.stringify({ start, end, reverse, members })}`);
+      saw((row) => has(row) && matchesOf(row).length > 0, members);
+    };
+    return { lookup: by.mark.range({ start, end }), reverse, check };
   }
 
   #write(tx: Transaction, rows: readonly Member[]): readonly Member[] {
@@ -319,3 +377,9 @@ export const versionedLookups: MakeWorkload = (_random, _nowMs, chronicle) => ne
 
 /** Members are in two tenants, and both indexes are global too. */
 export const tenantLookups: MakeWorkload = (_random, _nowMs, chronicle) => new Lookups('tenants', chronicle);
+
+/** Members also have several marks each, and the unique index is declared. */
+export const markedLookups =
+  (inTenants: boolean): MakeWorkload =>
+  (_random, _nowMs, chronicle) =>
+    new Lookups(inTenants ? 'tenants' : 'versioned', chronicle, true);

@@ -67,7 +67,7 @@ it.each(seedsFor('indexes under faults').map((seed) => seed + 1))('indexes equal
     expect(new Set(emails.map(({ value }) => value.email)).size).toBe(emails.length);
     expect(await db.list(user.by.email.range()).toArray()).toEqual(emails);
     for (const row of emails) expect(await db.first(user.by.email.equals(row.value.email))).toEqual(row);
-    expect(await db.list(user.by.tag.range()).toArray()).toEqual(tagged);
+    expect(await db.list(user.by.tag.range()).toArray()).toEqual([...new Set(tagged)]);
     expect(await db.count({ startsWith: featurePrefix('index', 'user') })).toBe(emails.length + tagged.length + 2);
   });
 });
