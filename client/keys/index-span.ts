@@ -24,6 +24,8 @@ export interface IndexSpan {
   readonly lacksBound: boolean;
   /** The index is unique, and `from` is the key of the entry for exactly the given parts. */
   readonly isOfOneValue: boolean;
+  /** Also, its declaration shows that no value has further parts. A function could return a longer one. */
+  readonly isOfWholeValue: boolean;
 }
 
 const boundNames: Record<keyof IndexBounds, true> = {
@@ -84,6 +86,7 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[],
   const { from, to } = narrowest();
   // Equal bounds select one value, such as a tenant.
   const areEqual = start !== undefined && through !== undefined && encode(start) === encode(through);
+  const isOfOneValue = index.isUnique && !hasBounds && parts.length > 0;
   return {
     from,
     to,
@@ -92,7 +95,8 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[],
     scope: areEqual || (start ?? after ?? end ?? through) === undefined ? undefined : `${prefix} ${startsWith ?? ''}`,
     form,
     lacksBound: hasBounds && values.length < Math.max(1, names.filter((name) => name in bounds).length),
-    isOfOneValue: index.isUnique && !hasBounds && parts.length > 0,
+    isOfOneValue,
+    isOfWholeValue: isOfOneValue && parts.length === index.declaration?.isLowerCase.length,
   };
 }
 

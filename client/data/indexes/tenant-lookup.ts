@@ -5,7 +5,8 @@
 import type { Router } from '../../connection/routing.ts';
 import { claimsOf } from '../spaces/claims.ts';
 import { serves, type BuiltState, type Trust } from './states.ts';
-import type { LookupDefinition } from '../../keys/space.ts';
+import { encodeKey, type EncodedKey } from '../../keys/keys.ts';
+import type { LookupDefinition, Parts } from '../../keys/space.ts';
 import { isStillTrusted, notBuilt, readTrust } from './trust.ts';
 import { present } from '../../ranges/instant.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
@@ -23,8 +24,7 @@ export async function validateLookup(
   const attempt = tx.attempt();
   const runAgain = (): void => attempt.retry(notBuilt(lookup, undefined, present));
   if (trust === null) {
-    const rows = await tx.lists.list([family, space.tenant?.space as string], { keysOnly: true }).toArray();
-    if (rows.some(({ version }) => version > 0)) runAgain();
+    if (await hasRows(tx, [family, space.tenant?.space as string])) runAgain();
     return;
   }
   // The nodes refuse a commit that writes if another version is in force by then.
@@ -44,4 +44,18 @@ export async function validateLookup(
     const state = await closing.get(index.stateKey);
     if (!serves(state, lookup)) runAgain();
   });
+}
+
+/** By attempt, which may have only so many lists. */
+const checkedPrefixes = new WeakMap<object, Map<EncodedKey, Promise<boolean>>>();
+
+/** Whether there are committed rows. The commit validates the answer. */
+function hasRows(tx: Transaction, prefix: Parts): Promise<boolean> {
+  const check = async (): Promise<boolean> =>
+    (await tx.lists.list(prefix, { keysOnly: true }).toArray()).some(({ version }) => version > 0);
+  const checked = checkedPrefixes.get(tx.attempt()) ?? new Map<EncodedKey, Promise<boolean>>();
+  const encoded = encodeKey(prefix);
+  const answer = checked.get(encoded) ?? check();
+  checkedPrefixes.set(tx.attempt(), checked.set(encoded, answer));
+  return answer;
 }

@@ -9,10 +9,11 @@ import { asking } from '../../ranges/page-call.ts';
 import { Pager } from '../../ranges/pages.ts';
 import { RangeFlag } from '../../wire/messages/range-messages.ts';
 import { serves, type Trust } from './states.ts';
-import { hasOwnForm } from '../../keys/indexes.ts';
+import { hasOwnForm, rowKeyIn } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey, type EncodedKey } from '../../keys/keys.ts';
 import { spaceOf, type LookupDefinition } from '../../keys/space.ts';
+import { decodeOf } from '../../keys/stored.ts';
 import { refuseUnknown } from '../../options.ts';
 import { AttemptRows } from '../../ranges/attempt-lists.ts';
 import { isStillTrusted, isVersioned, knownTrust, notBuilt, requireBuilt } from './trust.ts';
@@ -25,6 +26,7 @@ import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { packRows, type RowReader } from '../../wire/messages/packed-rows.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
+import { hasExpiry } from '../../wire/values/expiry.ts';
 import type { Handle } from '../handle.ts';
 import { validateLookup } from './tenant-lookup.ts';
 import { entriesOf } from './entries.ts';
@@ -52,17 +54,30 @@ export function lookUp(
   // A rerun asks a majority, because a lagging replica may be why the attempt lost.
   const mayBeStale = attempt.number === 1 && attempt.attemptsLeft >= attemptsLeftMin;
   // `onInvalid` and `where` would get a skipped row twice.
-  const triesPoint =
-    lookup.isOfOneValue && options.limit === 1 && !reverse && mayBeStale && (options.onInvalid ?? where) === undefined;
+  const wantsFirst =
+    lookup.isOfOneValue && options.limit === 1 && !reverse && (options.onInvalid ?? where) === undefined;
+  const asKey = lookup.isOfWholeValue ? 'whole' : wantsFirst ? 'first' : undefined;
+  const versionOf = (version: Version, expires: boolean): Version =>
+    !expires && mustMatch(lookup, trust) ? Infinity : version;
   const space = spaceIdOf(lookup.space.name);
   const decode = (reader: RowReader): Pointer => [
     reader.key,
     rowKeyAt(reader, space, lookup.space.tenant !== undefined),
-    reader.bareCell === 0 && mustMatch(lookup, trust) ? Infinity : reader.version,
+    versionOf(reader.version, reader.bareCell !== 0),
   ];
   const firsts = new FirstMatches(lookup, reverse);
   const nextPageSize = (): number => firsts.entriesFor(where === undefined ? Math.max(1, limit) : pageSize, pageSize);
-  const committed = tx.lists.list(selector, { reverse }, { triesPoint, decode, pageSize: nextPageSize });
+  const entryList = { triesPoint: wantsFirst && mayBeStale, asKey, decode, pageSize: nextPageSize } as const;
+  const list = (): Rows<Pointer> => tx.lists.list(selector, { reverse }, entryList);
+  // A list brings the row with its entry, but a key that the attempt knows needs no request at all.
+  const committed = asKey !== undefined && tx.footprint.knows(lookup.from) ? fromKnownEntry() : list();
+  async function* fromKnownEntry(): AsyncGenerator<Pointer> {
+    const { index, from } = lookup;
+    const { version, value } = await read(from);
+    if (value !== null)
+      yield [from, rowKeyIn(index, from, decodeOf(index.stateKey, value)), versionOf(version, hasExpiry(value))];
+    if (asKey === 'first') yield* list();
+  }
   const changed = new Set(rowsChangedBy(tx).keys());
   const ownEntries = pendingEntries(tx, lookup);
   ownEntries.catch(() => {}); // The first page reports it, if the caller asks for one.

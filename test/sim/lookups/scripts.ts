@@ -87,7 +87,7 @@ export const lookupScripts = {
   'a unique entry is validated, also in a transaction with the most keys': {
     shape: alone,
     async run({ db }) {
-      for (const others of [0, 999]) {
+      for (const others of [0, 998]) {
         const email = `${others}`;
         const keys = Array.from({ length: others }, (_, i) => ['k', i]);
         await db.set(plain(others), { email });

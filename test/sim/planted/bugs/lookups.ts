@@ -110,9 +110,9 @@ export const lookupBugs: readonly PlantedBug[] = [
     'true',
   ]),
   scripted('lookup-entry-not-validated', 'A commit leaves out the unique entry that a lookup has read.', [
-    'client/transaction/footprint.ts',
-    'isSeen($each) && !this.$becomesRead($each)',
-    'isSeen($each) && !$each.isPoint',
+    'client/ranges/attempt-lists.ts',
+    'this.$footprint.readListed($from, $version, $value)',
+    'true',
   ]),
   scripted('lookup-renewal-unchecked', 'An update takes an unchanged unique value from another row.', [
     'node/commit/coordinator/operations.ts',
