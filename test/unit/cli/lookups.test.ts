@@ -37,6 +37,8 @@ it('looks up by declared indexes, and needs definitions only for a function', as
   expect(await by('tag', '--equals', '7')).toMatchObject(says(64, `'["7"]' or '[7]'`));
   expect(await idsOf(by('tag', '--equals', '[7]'))).toEqual([1]);
   expect((await dtp('count', '--space', 'user', '--by', 'tag', '--equals', 'a')).stdout).toBe('2\n');
+  expect(await idsOf(by('tag'))).toEqual([2, 1]);
+  expect((await dtp('count', '--space', 'user', '--by', 'tag')).stdout).toBe('2\n');
   expect(warnings).not.toHaveBeenCalled();
 
   expect(await by('size')).toMatchObject(says(5, 'is a function, which only your code has. Add --definitions'));

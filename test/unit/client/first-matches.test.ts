@@ -1,6 +1,14 @@
 /** A row with several entries in the range of a lookup appears once. */
 import { describe, expect, it, vi } from 'vitest';
-import { space, tenant, type Database, type Row, type RowOptions, type Selector } from '../../../client/index.ts';
+import {
+  featurePrefix,
+  space,
+  tenant,
+  type Database,
+  type Row,
+  type RowOptions,
+  type Selector,
+} from '../../../client/index.ts';
 import { Index } from '../../../client/keys/indexes.ts';
 import { Pager } from '../../../client/ranges/pages.ts';
 import { simulate } from '../../../node/testing/index.ts';
@@ -127,4 +135,25 @@ it('a short list passes a row with 999 entries in a few requests, and computes t
       expect(entriesOf.mock.calls.length).toBeLessThan(5);
       expect(pages.mock.calls.length).toBeLessThan(20);
     }
+  }));
+
+it('deleteAll takes a row with 999 entries, unless it has stopped matching', () =>
+  simulate({ nodes: 1 }, async ({ db }) => {
+    const wide = space<Post, 'tag'>('wide', { version: 1, by: { tag: { each: 'tags' } } });
+    for (const [id, length] of [6, 999, 7, 2].entries()) await db.set(wide(id), { tags: upTo(length) });
+    expect(await db.deleteAll(wide.by.tag.equals(5))).toBe(3);
+    expect(await db.count({ startsWith: featurePrefix('index', 'wide') })).toBe(2 + 1);
+
+    await db.set(wide(1), { tags: upTo(999) });
+    const transaction = db.transaction.bind(db);
+    let failures = 0;
+    // Steps of 100, 50, 25, 12, 6, 3 and 1 rows are too large.
+    vi.spyOn(db, 'transaction').mockImplementation((fn, options) =>
+      transaction(fn, options).catch(async (error: unknown) => {
+        if (++failures === 7) await db.set(wide(1), { tags: [0] });
+        throw error;
+      }),
+    );
+    expect(await db.deleteAll(wide.by.tag.equals(5))).toBe(0);
+    expect(await db.get(wide(1))).toEqual({ tags: [0] });
   }));
