@@ -195,7 +195,9 @@ class Lookups implements Workload {
     for (let cursor; (cursor = back[0]!.previous);) back.unshift(await db.page(lookup, { ...shape, cursor }));
     const [onward, backward] = [there, back].map((pages) => pages.map(({ rows }) => rows));
     const count = await db.count(lookup, then);
-    if (!isDeepStrictEqual([onward!.flat(), backward, count], [all, onward, all.length]))
+    // The entries of a guest expire in separate commits, so it can be left in one direction only.
+    const counted = reverse ? await db.list(lookup, then).toArray() : all;
+    if (!isDeepStrictEqual([onward!.flat(), backward, count], [all, onward, counted.length]))
       this.#failures.push(`wrong-pages: ${JSON.stringify({ all, onward, backward, count })}`);
     check(all);
   }
