@@ -33,6 +33,7 @@ const efforts = {
   'transactions at once': [100, 400],
   // Clusters of real processes.
   releases: [1, 100],
+  'filled examples without a space': [0, 1],
   'deaths of a coordinator': [1, 6],
   'steps at which servers are killed': [3, 10],
   'deaths of a queue worker': [2, 3],

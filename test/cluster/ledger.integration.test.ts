@@ -1,7 +1,7 @@
 /** `dtp ledger` on real nodes, with a writer of an earlier release. */
 import { expect, it } from 'vitest';
 import { connect } from '../../client/index.ts';
-import { load, released, secondRelease, sixthRelease } from '../compat/released.ts';
+import { load, released, secondRelease, seventhRelease, sixthRelease } from '../compat/released.ts';
 import { testedReleases } from '../compat/tested-releases.ts';
 import { provenEntry, readLedger } from '../unit/ledger/second-verifier.ts';
 import { untilWhole, useClusters } from './harness.ts';
@@ -10,7 +10,7 @@ const makeCluster = useClusters();
 const alice = ['account', 'alice'];
 const linesOf = ({ stdout }) => stdout.trim().split('\n');
 
-it.each(testedReleases(secondRelease, sixthRelease))(
+it.each(testedReleases(secondRelease, sixthRelease, seventhRelease))(
   'keeps, proves, redacts and restores what a client of %s writes, although a node is killed',
   async (commit) => {
     const cluster = await makeCluster({ config: { partitions: 16 } });

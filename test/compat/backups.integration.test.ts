@@ -7,7 +7,7 @@ import { expectContent, expectLogins, open } from './stage.ts';
 import { testedReleases } from './tested-releases.ts';
 
 const makeCluster = useClusters();
-const releases = ['16a9803', 'cc3bc00c', '767f5eee', '5a6693cc', '1c2e69b1'];
+const releases = ['16a9803', 'cc3bc00c', '767f5eee', '5a6693cc', '1c2e69b1', 'abefa2ed'];
 const withArchive = (release) => [release, readArchive(path.join(import.meta.dirname, release, 'backups.data'))];
 
 async function emptyCluster(archive): Promise<TestCluster> {

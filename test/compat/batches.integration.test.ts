@@ -7,10 +7,10 @@ import { routerOf } from '../../client/router-of.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import { messagesIn } from '../../node/testing/frames.ts';
 import { nodeIds } from '../../node/testing/plan/shape.ts';
-import { fifthRelease, fourthRelease, load, released, sixthRelease } from './released.ts';
+import { fifthRelease, fourthRelease, load, released, seventhRelease, sixthRelease } from './released.ts';
 import { testedReleases } from './tested-releases.ts';
 
-it.each(['present', ...testedReleases(fourthRelease, fifthRelease, sixthRelease)])(
+it.each(['present', ...testedReleases(fourthRelease, fifthRelease, sixthRelease, seventhRelease)])(
   'a stale read costs no other transfer an attempt, with the client of %s',
   async (release) => {
     const library =

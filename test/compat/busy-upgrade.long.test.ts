@@ -8,7 +8,16 @@ import { Dtp, eventually, untilWhole, useClusters } from '../cluster/harness.ts'
 import { Machine, untilInPlace } from '../cluster/members/machines.ts';
 import { Load } from './load.ts';
 import { Orders } from './orders.ts';
-import { commandOf, fifthRelease, fourthRelease, load, released, sixthRelease, spawnerOf } from './released.ts';
+import {
+  commandOf,
+  fifthRelease,
+  fourthRelease,
+  load,
+  released,
+  seventhRelease,
+  sixthRelease,
+  spawnerOf,
+} from './released.ts';
 
 const makeCluster = useClusters();
 
@@ -39,6 +48,7 @@ it.each([
   ['0.4.0', fourthRelease],
   ['0.5.0', fifthRelease],
   ['0.6.0', sixthRelease],
+  ['0.7.0', seventhRelease],
 ])(
   'from %s, no call fails, each job and run takes effect once, and the stream restores every stage',
   async (oldVersion, commit) => {

@@ -12,7 +12,7 @@ import { Dtp, eventually, untilWhole, useClusters, type TestCluster, type TestNo
 import { filesIn, putFiles, readArchive, type Archive } from './archive.ts';
 import { releases } from './installed.ts';
 import { writeLabel } from './later-directory.ts';
-import { firstRelease, sixthRelease } from './released.ts';
+import { firstRelease } from './released.ts';
 import { expectContent, expectLogins, open, withoutKey } from './stage.ts';
 import { testedReleases } from './tested-releases.ts';
 
@@ -174,8 +174,7 @@ describe.each(testedReleases(...releases))('a cluster of %s', (release) => {
   });
 });
 
-// 0.6.0 has the current level, so its cluster has no upgrade to complete.
-describe.each(testedReleases(...releases.filter((each) => each !== sixthRelease)))('a cluster of %s', (release) => {
+describe.each(testedReleases(...releases))('a cluster of %s', (release) => {
   it('that was killed completes its upgrade, after which a release that is too old leaves the data untouched', async () => {
     const { archive, cluster } = await unpack(release, 'killed.data');
     await cluster.start();

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { presentCode, SimulatedCluster } from '../../bench/runner/simulated.ts';
 import { nodeIds } from '../../node/testing/plan/shape.ts';
-import { fifthRelease, fourthRelease, load, released, sixthRelease } from './released.ts';
+import { fifthRelease, fourthRelease, load, released, seventhRelease, sixthRelease } from './released.ts';
 import { testedReleases } from './tested-releases.ts';
 
 const mixtures = [
@@ -12,7 +12,7 @@ const mixtures = [
 ];
 
 it.each(
-  testedReleases(fourthRelease, fifthRelease, sixthRelease).flatMap((commit) =>
+  testedReleases(fourthRelease, fifthRelease, sixthRelease, seventhRelease).flatMap((commit) =>
     mixtures.map((each) => ({ commit, ...each })),
   ),
 )(

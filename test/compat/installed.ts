@@ -3,12 +3,28 @@ import { spawn } from 'node:child_process';
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { fifthRelease, firstRelease, fourthRelease, secondRelease, sixthRelease, thirdRelease } from './released.ts';
+import {
+  fifthRelease,
+  firstRelease,
+  fourthRelease,
+  secondRelease,
+  seventhRelease,
+  sixthRelease,
+  thirdRelease,
+} from './released.ts';
 
 export const presentPackage = path.join(import.meta.dirname, '..', '..');
 
 /** Oldest first. Each has a folder here. */
-export const releases = [firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease];
+export const releases = [
+  firstRelease,
+  secondRelease,
+  thirdRelease,
+  fourthRelease,
+  fifthRelease,
+  sixthRelease,
+  seventhRelease,
+];
 
 export function programsOf(release: string): string[] {
   return readdirSync(path.join(import.meta.dirname, release)).filter((file) => file.endsWith('.mjs'));

@@ -8,7 +8,7 @@ import { processTerminal } from '../../client/cli/output/terminal.ts';
 const program = new Command();
 for (const register of await loadCommands([])) register(program, processTerminal(), () => {});
 
-const released = ['16a9803', 'cc3bc00c', '767f5eee', '5a6693cc', '1c2e69b1']
+const released = ['16a9803', 'cc3bc00c', '767f5eee', '5a6693cc', '1c2e69b1', 'abefa2ed']
   .flatMap((release) => readFileSync(new URL(`${release}/options.txt`, import.meta.url), 'utf8').split('\n'))
   .filter((line) => line !== '' && !line.startsWith('#'))
   .map((line) => line.split(':'));

@@ -4,13 +4,13 @@ import { OrderEntry } from '../../bench/order-entry/application.ts';
 import { Inputs, perform, upTo } from '../../bench/order-entry/inputs.ts';
 import { space } from '../../client/index.ts';
 import { untilWhole, useClusters, type TestNode } from '../cluster/harness.ts';
-import { fifthRelease, fourthRelease, released, sixthRelease, spawnerOf } from './released.ts';
+import { fifthRelease, fourthRelease, released, seventhRelease, sixthRelease, spawnerOf } from './released.ts';
 import { open } from './stage.ts';
 import { testedReleases } from './tested-releases.ts';
 
 const makeCluster = useClusters();
 
-it.each(testedReleases(fourthRelease, fifthRelease, sixthRelease))(
+it.each(testedReleases(fourthRelease, fifthRelease, sixthRelease, seventhRelease))(
   'audits on snapshots are exact while orders commit, with one new node and then only those of %s',
   async (commit) => {
     const cluster = await makeCluster();

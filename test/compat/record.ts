@@ -17,7 +17,7 @@ import { eventually, runDtp, TestCluster, untilWhole, type TestNode } from '../c
 import { makeLinkedNodes } from '../cluster/linked-nodes.ts';
 import { filesIn, putFiles, writeArchive, type Archive } from './archive.ts';
 import { content, families } from './content.ts';
-import { commandOf, firstRelease, load, released, spawnerOf } from './released.ts';
+import { commandOf, firstRelease, load, released, sixthRelease, spawnerOf } from './released.ts';
 import { transcriptOf, type Script } from './transcript.ts';
 
 const [commit, ...parts] = process.argv.slice(2);
@@ -241,7 +241,7 @@ async function recordMigrations(): Promise<void> {
   const program = path.join(folder, 'programs', 'kill-migration.mjs');
   if (!existsSync(program)) return;
   const directory = path.join(scratch, 'migrations');
-  for (const moment of ['rewriting', 'turn']) {
+  for (const moment of commit === sixthRelease ? ['rewriting', 'turn'] : ['rewriting']) {
     const cwd = path.join(directory, moment);
     mkdirSync(cwd, { recursive: true });
     const killed = spawnSync(process.execPath, [program, release.directory, moment], { cwd, encoding: 'utf8' });

@@ -17,13 +17,14 @@ const run = promisify(execFile);
 /** The oldest release. All later releases must be compatible with it, and benchmarks compare against it. */
 export const firstRelease = '73634b6';
 
-/** 0.2.0 to 0.6.0. */
+/** 0.2.0 to 0.7.0. */
 export const secondRelease = '16a9803';
 export const thirdRelease = 'cc3bc00c';
 export const fourthRelease = '767f5eee';
 export const fifthRelease = '5a6693cc';
 export const sixthRelease = '1c2e69b1';
-export const latestRelease = sixthRelease;
+export const seventhRelease = 'abefa2ed';
+export const latestRelease = seventhRelease;
 
 /** The importable modules and the programs. The rest of the tree is tests and benchmarks. */
 const sources = ['client', 'node', 'test/sim/testing.ts'];

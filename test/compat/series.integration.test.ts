@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import * as present from '../../client/index.ts';
 import { newPath } from '../unit/embedded/helpers.ts';
-import { fifthRelease, load, released, sixthRelease } from './released.ts';
+import { fifthRelease, load, released, seventhRelease, sixthRelease } from './released.ts';
 import { testedReleases } from './tested-releases.ts';
 
 async function opened(release, location, options = {}) {
@@ -29,17 +29,17 @@ async function deploy(target, starts) {
   return versions;
 }
 
-describe.each(testedReleases(fifthRelease, sixthRelease))('beside %s', async (commit) => {
+describe.each(testedReleases(fifthRelease, sixthRelease, seventhRelease))('beside %s', async (commit) => {
   const former = await load(await released(commit), 'client/index.js');
 
-  it('machines without a volume are upgraded and rolled back, and both releases restore every moment', async () => {
+  // A new database has the current level, and so have its backups.
+  it('machines without a volume are upgraded, and a rollback is refused without harm to the series', async () => {
     const target = newPath();
-    const starts = [former, former, present, former, present].map((release) => [release, ':memory:']);
+    const starts = [former, former, present, present].map((release) => [release, ':memory:']);
     const versions = await deploy(target, starts);
-    for (const release of [present, former]) {
-      for (const [i, version] of versions.entries()) expect(await restored(release, target, version)).toBe(i + 1);
-      await release.verifyBackups(target);
-    }
+    await expect(opened(former, ':memory:', { backup: { target, onNote() {} } })).rejects.toThrow(/level 7|format 3/);
+    for (const [i, version] of versions.entries()) expect(await restored(present, target, version)).toBe(i + 1);
+    await present.verifyBackups(target);
   });
 
   it('a directory continues its series after an upgrade and a rollback, without another backup', async () => {
@@ -51,19 +51,17 @@ describe.each(testedReleases(fifthRelease, sixthRelease))('beside %s', async (co
     expect(await present.verifyBackups(target)).toHaveLength(1);
   });
 
-  it.each([
-    ['that release', former, present],
-    ['this version', present, former],
-  ])('an outdated directory of %s does not get its series back', async (_name, first, second) => {
+  it('an outdated directory of that release does not get its series back', async () => {
     const target = newPath();
     const data = newPath();
     await deploy(target, [
-      [first, data],
-      [second, ':memory:'],
+      [former, data],
+      [present, ':memory:'],
     ]);
-    await expect(opened(first, data, { backup: { target } })).rejects.toMatchObject({
+    await expect(opened(present, data, { backup: { target } })).rejects.toMatchObject({
       details: { reason: 'not-owner' },
     });
+    await expect(opened(former, data, { backup: { target } })).rejects.toThrow();
     expect(await restored(present, target)).toBe(2);
   });
 });

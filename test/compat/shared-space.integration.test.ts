@@ -1,148 +1,149 @@
-/** A client of 0.6.0 and a current one share a versioned space with index functions. */
+/**
+ * A client of 0.7.0 and a current one share a space. At level 6 every call of both works. At level 7 a space that the current client
+ * has written may refuse 0.7.0, but no lookup is wrong and no unique value is taken twice.
+ */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { routerOf } from '../../client/router-of.ts';
-import { readRecord } from '../../client/data/spaces/records.ts';
 import { presentClient as present } from '../sim/schemas/clients.ts';
 import { outdated, run, warningsOf } from '../unit/schemas/programs.ts';
-import { sixthRelease } from './released.ts';
+import { seventhRelease } from './released.ts';
 import { simulatedClientOf } from './simulated-client.ts';
 
-const old = await simulatedClientOf(sixthRelease);
-const clients = { '0.6.0': old, 'the current client': present };
+const old = await simulatedClientOf(seventhRelease);
+const clients = { '0.7.0': old, 'the current client': present };
 
 const User = z.object({ email: z.string(), city: z.string(), cents: z.number(), note: z.string().optional() });
-const by = { email: (row) => row.email.toLowerCase(), city: (row) => row.city };
+const by = { email: { lowerCase: 'email' }, city: (row) => row.city, note: ['city', 'note'] };
 const convert = (row) => ({ ...row, cents: 100 * row.cents });
-const keepsIndexes = ['email', 'city'];
+const keepsIndexes = ['email', 'city', 'note'];
 const first = { version: 1, by };
 const changes = {
   'a higher number': { version: 2, by },
   'a function that keeps the indexes': { version: 2, by, migrations: { 2: { convert, keepsIndexes } } },
-  'a function and a new index': { version: 2, by: { ...by, cents: (row) => row.cents }, migrations: { 2: convert } },
+  'a function and a new index': { version: 2, by: { ...by, cents: 'cents' }, migrations: { 2: convert } },
 };
 
 /** Counts the acknowledged rows, so that each lookup can be checked. */
-function application(name, { cluster, db }) {
+function application(name, level, { cluster }) {
   let rows = 0;
+  let hasPresentStarted = false;
   const rowOf = (id) => ({ email: `U${id}@example.com`, city: 'Oslo', cents: 1 });
 
-  async function start(client, options, connectOptions = {}) {
+  async function start(client, options) {
     const all = { ...options, unique: ['email'] };
     const space =
       name === 'user'
         ? client.space('user', User, all)
         : client.tenant('org').space('user', User, { ...all, global: ['email'] });
     const user = name === 'user' ? space : space.in('acme');
-    const handle = await client.connect(cluster, connectOptions);
+    const handle = await client.connect(cluster);
+    hasPresentStarted ||= client === present;
     const insert = async (count = 1) => {
       await handle.setMany(Array.from({ length: count }, (_, i) => [user(rows + i), rowOf(rows + i)]));
       rows += count;
     };
+    const unlessRefused = (action) =>
+      action().catch((error) => {
+        const mayBeRefused = level === 7 && client === old && hasPresentStarted;
+        if (!mayBeRefused || !['space-outdated', 'index-not-built'].includes(error.code)) throw error;
+      });
+    const duplicate = () =>
+      handle.set(user(-1), rowOf(0)).then(
+        () => expect.unreachable('a unique value is taken twice'),
+        (error) => (error.code === 'unique-violation' ? undefined : Promise.reject(error)),
+      );
     return {
       handle,
       user,
       insert,
       migrate: (migrateOptions) => handle.migrate(space, migrateOptions),
+      check: () => handle.reindex(space, { dryRun: true }),
       async expectToWork() {
-        await insert();
-        await expect(handle.set(user(-1), rowOf(0))).rejects.toMatchObject({ code: 'unique-violation' });
+        await unlessRefused(insert);
+        await unlessRefused(duplicate);
         const inOslo = user.by.city.equals('Oslo');
-        expect([await handle.count(inOslo), await handle.transaction((tx) => tx.count(inOslo))]).toEqual([rows, rows]);
+        await unlessRefused(async () => expect(await handle.count(inOslo)).toBe(rows));
+        await unlessRefused(async () => expect(await handle.transaction((tx) => tx.count(inOslo))).toBe(rows));
       },
     };
   }
 
   async function expectBothToWork(options) {
     const processes = [await start(old, options), await start(present, options)];
-    const warnings = processes.map(({ handle }) => warningsOf(handle));
+    const warnings = warningsOf(processes[1].handle);
     for (const each of [...processes, ...processes]) await each.expectToWork();
-    expect(warnings.flat()).toEqual([]);
+    expect(warnings).toEqual([]);
+    // Both agree on the entries, also of rows without a note.
+    if (level === 6) for (const each of processes) expect(await each.check()).toEqual({ rows, added: 0, removed: 0 });
   }
 
-  const turn = async () => (await readRecord(routerOf(db), name)).turn;
-  return { start, expectBothToWork, turn };
+  return { start, expectBothToWork };
 }
 
-/** Runs a test on ten rows of version 1, which this client has put into force. */
-const runAfter = (name, client, test, options = {}) =>
-  run(async (simulation) => {
-    const app = application(name, simulation);
-    const founder = await app.start(client, first);
-    await founder.insert(10);
-    await test({ ...simulation, ...app, founder });
-  }, options);
+describe.each([6, 7].flatMap((level) => ['user', 'org/user'].map((name) => [level, name])))(
+  'at level %i, in the space %s',
+  (level, name) => {
+    /** Runs a test on ten rows, which this client has written. */
+    const runAfter = (client, options, test) =>
+      run(
+        async (simulation) => {
+          const app = application(name, level, simulation);
+          const founder = await app.start(client, options);
+          await founder.insert(10);
+          if (level === 7) expect(await simulation.db.finishUpgrade()).toMatchObject({ level });
+          await test({ ...simulation, ...app, founder });
+        },
+        { upgradedFrom: 'sixth' },
+      );
 
-describe.each(['user', 'org/user'])('in the space %s', (name) => {
-  it('both work without a turn if 0.6.0 has put the version into force', () =>
-    runAfter(name, old, async ({ expectBothToWork, turn }) => {
-      await expectBothToWork(first);
-      expect(await turn()).toBeUndefined();
-    }));
+    describe.each(Object.keys(clients))('that %s has filled', (founding) => {
+      it.each([
+        ['with a version', first],
+        ['without a version', { by }],
+      ])('both work %s', (_what, options) =>
+        runAfter(clients[founding], options, async ({ founder, expectBothToWork }) => {
+          await founder.expectToWork();
+          await expectBothToWork(options);
+          await founder.expectToWork();
+        }),
+      );
+    });
 
-  it('0.6.0 takes one turn if the current client has built the indexes', () =>
-    runAfter(name, present, async ({ expectBothToWork, turn }) => {
-      await expectBothToWork(first);
-      await expectBothToWork(first);
-      expect(await turn()).toBe(3);
-    }));
+    it('0.7.0 works beside a higher version, until that is in force', () =>
+      runAfter(old, first, async ({ start, founder }) => {
+        const next = await start(present, changes['a higher number']);
+        for (const each of [next, founder, next]) await each.expectToWork();
+        await next.migrate();
+        await expect(founder.insert()).rejects.toMatchObject(outdated());
+        await next.expectToWork();
+      }));
 
-  it('0.6.0 works beside a higher version with declarations, until that is in force', () =>
-    runAfter(name, old, async ({ start, founder }) => {
-      const declared = { email: { lowerCase: 'email' }, city: 'city' };
-      const next = await start(present, { version: 2, by: declared, migrations: { 2: { keepsIndexes } } });
-      for (const each of [next, founder, next]) await each.expectToWork();
-      await next.migrate();
-      await expect(founder.insert()).rejects.toMatchObject(outdated());
-      await next.expectToWork();
-    }));
+    describe.each(Object.keys(clients))('after a migration by %s', (migrator) => {
+      it.each(Object.keys(changes))('both work with %s', (change) =>
+        runAfter(old, first, async ({ start, expectBothToWork }) => {
+          await (await start(clients[migrator], changes[change])).migrate();
+          await expectBothToWork(changes[change]);
+        }),
+      );
 
-  describe.each(Object.keys(clients))('after a migration by %s', (migrator) => {
-    it.each(Object.keys(changes))('both work with %s', (change) =>
-      runAfter(name, old, async ({ start, expectBothToWork, turn }) => {
-        const { built } = await (await start(clients[migrator], changes[change])).migrate();
-        await expectBothToWork(changes[change]);
-        const hasCurrentClientBuilt = clients[migrator] === present && built.length > 0;
-        expect(await turn()).toBe(hasCurrentClientBuilt ? 3 : undefined);
-      }),
-    );
-
-    it.each(['rewriting', 'cleaning'])('that was killed while %s, the other one resumes', (fatal) =>
-      runAfter(name, old, async ({ cluster, start, expectBothToWork, founder }) => {
-        const options = changes['a function and a new index'];
-        await founder.insert(290);
-        const dying = await start(clients[migrator], options);
-        await new Promise((resolve) => void dying.migrate({ onProgress: ({ phase }) => phase === fatal && resolve() }));
-        cluster.crashClient(dying.handle);
-        const other = await start(clients[migrator] === old ? present : old, options);
-        expect(await other.migrate()).toMatchObject({ rows: 300 });
-        expect(await other.handle.count(other.user.by.cents.equals(100))).toBe(300);
-        await expectBothToWork(options);
-      }),
-    );
-  });
-
-  it('a higher version of 0.6.0 needs keepsIndexes or its migration if the current client has built the indexes', () =>
-    runAfter(name, present, async ({ start, expectBothToWork }) => {
-      await (await start(old, { version: 2, by, migrations: { 2: { keepsIndexes } } })).expectToWork();
-      const higher = await start(old, changes['a higher number']);
-      await expect(higher.insert()).rejects.toMatchObject(outdated());
-      await higher.migrate();
-      await expectBothToWork(changes['a higher number']);
-    }));
-});
-
-it('0.6.0 with the rights of one tenant needs a migration by 0.6.0 with all rights', () => {
-  const acme = [present.tenant('org')('acme')];
-  return runAfter(
-    'org/user',
-    present,
-    async ({ start }) => {
-      const limited = await start(old, first, { user: 'acme' });
-      await expect(limited.insert()).rejects.toMatchObject(outdated());
-      await (await start(old, first)).migrate();
-      await limited.expectToWork();
-    },
-    { roles: { acme: { read: acme, write: acme } }, users: { acme: ['acme'] } },
-  );
-});
+      // At level 7, 0.7.0 need not be able to continue the work of the current client.
+      const resumer = clients[migrator] === present && level === 6 ? old : present;
+      it.each(['rewriting', 'cleaning'])(`that was killed while %s, ${resumer.name} resumes`, (fatal) =>
+        runAfter(old, first, async ({ cluster, start, expectBothToWork, founder }) => {
+          const options = changes['a function and a new index'];
+          await founder.insert(290);
+          const dying = await start(clients[migrator], options);
+          await new Promise((resolve, reject) => {
+            const migrating = dying.migrate({ onProgress: ({ phase }) => phase === fatal && resolve() });
+            migrating.then(() => reject(new Error(`The migration had no phase ${fatal}.`)), reject);
+          });
+          cluster.crashClient(dying.handle);
+          const other = await start(resumer, options);
+          expect(await other.migrate()).toMatchObject({ rows: 300 });
+          expect(await other.handle.count(other.user.by.cents.equals(100))).toBe(300);
+          await expectBothToWork(options);
+        }),
+      );
+    });
+  },
+);

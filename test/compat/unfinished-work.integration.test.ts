@@ -11,11 +11,19 @@ import { untilView } from '../cluster/members/machines.ts';
 import { requireLibrary } from '../libraries.ts';
 import { newPath, opened } from '../unit/embedded/helpers.ts';
 import { shopOf } from './767f5eee/programs/shop.mjs';
-import { commandOf, fifthRelease, fourthRelease, released, sixthRelease, spawnerOf } from './released.ts';
+import {
+  commandOf,
+  fifthRelease,
+  fourthRelease,
+  released,
+  seventhRelease,
+  sixthRelease,
+  spawnerOf,
+} from './released.ts';
 import { open } from './stage.ts';
 import { testedReleases } from './tested-releases.ts';
 
-const commits = testedReleases(fourthRelease, fifthRelease, sixthRelease);
+const commits = testedReleases(fourthRelease, fifthRelease, sixthRelease, seventhRelease);
 const makeCluster = useClusters();
 const patient = { timeoutMs: 60_000 };
 const newFolder = () => mkdirSync(newPath(), { recursive: true });

@@ -17,6 +17,7 @@ import {
   load,
   released,
   secondRelease,
+  seventhRelease,
   sixthRelease,
   spawnerOf,
   thirdRelease,
@@ -58,8 +59,6 @@ async function begin(release: Release, cluster: TestCluster, options: present.Co
     const { level, version } = presentRelease;
     expect(await db.finishUpgrade()).toMatchObject({ level, nodes: cluster.nodes.map(() => ({ version })) });
     await work.progress();
-    // 0.6.0 has the current level, so a finished upgrade still allows a rollback.
-    if (release.commit === sixthRelease) await replace('n2', 'old');
     expect(await work.end(db)).toEqual([]);
     expect(work.failedCalls).toBe(0);
     await untilCaughtUp(db, oldDb);
@@ -68,7 +67,15 @@ async function begin(release: Release, cluster: TestCluster, options: present.Co
   return { db, oldDb, upgrade };
 }
 
-const commits = testedReleases(firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease);
+const commits = testedReleases(
+  firstRelease,
+  secondRelease,
+  thirdRelease,
+  fourthRelease,
+  fifthRelease,
+  sixthRelease,
+  seventhRelease,
+);
 
 // 0.1.0 has no logins or watches.
 it.each(commits.filter((commit) => commit === firstRelease))(

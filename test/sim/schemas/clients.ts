@@ -27,6 +27,8 @@ export const mixtures = ['ordered', 'rolling', 'any'] as const;
 export interface Beside {
   readonly former: Client;
   readonly mixture: (typeof mixtures)[number];
+  /** The cluster's feature level. At 7, a space that the present client has written may refuse the former one. */
+  readonly level: 6 | 7;
 }
 
 export interface Clients {

@@ -15,8 +15,8 @@ export class Model {
   /** The highest versions whose migration has begun and has finished. */
   begun = 1;
   finished = 1;
-  /** Whether a present client has put a version into force, and so may have built an index. */
-  hasPresentEnforced = false;
+  /** Whether the spaces may refuse the client of an earlier release. */
+  mayRefuseFormer = false;
   /** How often each kind of call has succeeded, or each error has occurred. */
   readonly counts: Record<string, number> = {};
 

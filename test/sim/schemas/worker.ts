@@ -267,7 +267,6 @@ export class Worker {
     call: () => Promise<R>,
     outcomes: { done: (result: R) => void } & Partial<Record<DtpError['code'], () => boolean>>,
   ): Promise<void> {
-    const { finished } = this.#model;
     let result: R;
     try {
       result = await call();
@@ -276,9 +275,8 @@ export class Worker {
       // Faults and contention may use up a call's attempts, or end its snapshot.
       if (error.code === 'conflict' || error.code === 'history-gone' || outcomes[error.code]?.() === true)
         return this.#model.count(error.code);
-      // 0.6.0 cannot tell that its higher version keeps an index that a present client has built.
-      const needsMigration = client !== presentClient && this.#model.hasPresentEnforced && version > finished;
-      if (needsMigration && (error.code === 'space-outdated' || error.code === 'index-not-built'))
+      const isRefusable = client !== presentClient && this.#model.mayRefuseFormer;
+      if (isRefusable && (error.code === 'space-outdated' || error.code === 'index-not-built'))
         return this.#model.count(`refusals of ${client.name}`);
       throw new Finding(
         `needless-refusal: the ${what} by version ${version} on ${client.name} failed with ${error.code}: ${error.message}`,
