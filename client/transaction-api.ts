@@ -1,5 +1,4 @@
 /** The public transaction class: the core transaction, plus the methods that layers add. The core does not import this file. */
-import { writerOf } from './data/schemas/handle-state.ts';
 import { OperationChecks } from './data/schemas/operation-checks.ts';
 import { routerOf } from './router-of.ts';
 import { Transaction as CoreTransaction, type TransactionParts } from './transaction/transaction.ts';
@@ -25,16 +24,13 @@ import {
 } from './keys/space.ts';
 import { encodeFor } from './keys/stored.ts';
 import { flagOf, refuseOptions, refuseUnknown } from './options.ts';
-import { warnIfBypassed } from './data/indexes/warnings.ts';
 import { whereOf, type Filter, type Row, type RowOptions, type Rows } from './ranges/rows.ts';
 import type { Selector, TypedSelector } from './ranges/selector.ts';
 import { renew, writeKeepingExpiry } from './data/calls/expiry.ts';
 import { newKey, type KeyOfId } from './data/calls/insert.ts';
 import { updateIn, type Update } from './data/calls/update.ts';
 import { resultAfterCommit, type OperationResult } from './data/calls/results.ts';
-import { completeBeforeCommit, isIndexed } from './data/indexes/maintenance.ts';
-import { claimAtOnce } from './data/schemas/row-writes.ts';
-import { checkWrite } from './data/schemas/write-warnings.ts';
+import { noteChange } from './data/schemas/row-writes.ts';
 import { lookUp } from './data/indexes/transaction-lookup.ts';
 import { terminateWorkflow, type TerminateOptions } from './jobs/workflow/ending.ts';
 import type { Termination } from './jobs/workflow/rows.ts';
@@ -213,14 +209,9 @@ export class Transaction extends CoreTransaction {
 
   /** @internal */
   protected override changed(key: Key, entry: Entry): void {
-    const router = routerOf(this.db);
     const space = spaceOf(key);
-    warnIfBypassed(router, key);
     if (space === undefined) return;
-    const value = entry.change?.kind === 'write' ? entry.change.value : null;
-    const seen = entry.read === 'seen' ? entry.value : null;
-    checkWrite(router, writerOf(router, space), key, value, seen);
-    if (isIndexed(key) || !claimAtOnce(router, this, key, value, seen)) completeBeforeCommit(this.db, this, key);
+    noteChange(this.db, this, key, entry);
     if (entry.change?.kind === 'operate' && space.validator !== undefined)
       (this.#operationChecks ??= new OperationChecks()).add(this, entry, key);
   }

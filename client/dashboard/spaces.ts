@@ -9,7 +9,8 @@ import { isErasureKey, tenantSpaceIdOf } from '../formats/tenant-keys.ts';
 import { decodeParts, type PlainPart } from '../keys/key-parts.ts';
 import type { EncodedKey } from '../keys/keys.ts';
 import { encodePrefix } from '../keys/prefix.ts';
-import { builtIndexes } from '../data/indexes/built-indexes.ts';
+import { isBuiltWithoutVersion, peekStates } from '../data/indexes/states.ts';
+import { isMigrating, noSpaceRecord } from '../formats/space-record.ts';
 import { recordForTools } from '../data/schemas/newest-version.ts';
 import { endOfPart, familyOf } from '../wire/placement/families.ts';
 import { featureRange, isFeatureKey } from '../wire/placement/feature-range.ts';
@@ -59,19 +60,19 @@ export async function readCatalog(router: Router): Promise<Catalog> {
 }
 
 export async function readSpace(router: Router, name: string): Promise<SpaceInfo> {
-  const {
-    version = 0,
-    indexes = [],
-    migration = null,
-    isOfTenant = false,
-  } = (await recordForTools(router, name)) ?? {};
+  const record = (await recordForTools(router, name)) ?? noSpaceRecord;
+  const { version, indexes, isOfTenant = false } = record;
   const found: readonly { name: string; unique: boolean; global?: boolean; fields?: string | undefined }[] =
-    version > 0 ? indexes : await builtIndexes(router, name);
+    version > 0
+      ? indexes
+      : [...(await peekStates(router, name))].flatMap(([index, state]) =>
+          isBuiltWithoutVersion(state) ? { name: index, ...state.description } : [],
+        );
   return {
     name,
     tenants: isOfTenant ? name.slice(0, name.indexOf('/')) : null,
     version: version > 0 ? version : null,
-    isMigrating: migration !== null,
+    isMigrating: isMigrating(record),
     indexes: found.map((index) => ({
       name: index.name,
       isUnique: index.unique,

@@ -14,7 +14,7 @@ import type { Router } from '../connection/routing.ts';
 import { tenantSpaceIdOf } from '../formats/tenant-keys.ts';
 import { each } from '../wire/messages/flat.ts';
 import type { Key, Version } from '../wire/messages/transaction.ts';
-import { recordIfAny } from '../data/schemas/newest-version.ts';
+import { recordIfAny } from '../data/spaces/records.ts';
 
 export interface SpaceFindings {
   readonly spaceOf: (key: Key) => SpaceId | undefined;

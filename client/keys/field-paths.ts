@@ -5,8 +5,6 @@ import { isPlainObject } from './indexes.ts';
 /** Names of fields, positions in arrays and sets, and keys of maps. */
 export type FieldPath = readonly unknown[];
 
-type Fields = Readonly<Record<string, unknown>>;
-
 export const pathText = (path: FieldPath): string => path.map(String).join('.');
 
 /** The fields of objects that `before` has and `after` lacks, without the fields inside those. */
@@ -31,19 +29,6 @@ export function droppedFields(before: unknown, after: unknown): FieldPath[] {
   };
   if (before !== after) compare(before, after);
   return dropped;
-}
-
-/** A quick test for every read. False means that `droppedFields` finds nothing. */
-export function mayHaveDroppedFields(before: unknown, after: unknown): boolean {
-  if (before === after || typeof before !== 'object' || typeof after !== 'object' || !before || !after) return false;
-  if (Array.isArray(before)) return before.some((each, i) => mayHaveDroppedFields(each, (after as unknown[])[i]));
-  if (before.constructor !== Object) return !ArrayBuffer.isView(before) && !(before instanceof Date);
-  for (const name in before) {
-    const a = (before as Fields)[name];
-    const b = (after as Fields)[name];
-    if (a !== b && (b === undefined || mayHaveDroppedFields(a, b))) return true;
-  }
-  return false;
 }
 
 export function valueAt(root: unknown, path: FieldPath): unknown {

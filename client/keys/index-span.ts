@@ -1,4 +1,5 @@
 /** Converts the arguments of a lookup to a range of index entries. */
+import { types } from 'node:util';
 import { inspect } from '../inspect.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -22,6 +23,8 @@ export interface IndexSpan {
   readonly form: LookupForm;
   /** The bounds are `{}`, or one of them is named and undefined. */
   readonly lacksBound: boolean;
+  /** An absent part is stored like empty bytes. If the lookup names bytes, a row matches only if it has this many parts; otherwise 0. */
+  readonly partsNeeded: number;
   /** The index is unique, and `from` is the key of the entry for exactly the given parts. */
   readonly isOfOneValue: boolean;
   /** Also, its declaration shows that no value has further parts. A function could return a longer one. */
@@ -95,8 +98,9 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[],
     scope: areEqual || (start ?? after ?? end ?? through) === undefined ? undefined : `${prefix} ${startsWith ?? ''}`,
     form,
     lacksBound: hasBounds && values.length < Math.max(1, names.filter((name) => name in bounds).length),
+    partsNeeded: [...parts, values[0]].findLastIndex((part, i) => i > 0 && types.isUint8Array(part)) + 1,
     isOfOneValue,
-    isOfWholeValue: isOfOneValue && parts.length === index.declaration?.isLowerCase.length,
+    isOfWholeValue: isOfOneValue && parts.length === index.declaration?.paths.length,
   };
 }
 

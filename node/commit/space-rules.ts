@@ -63,9 +63,11 @@ export const stampOf = ({
   isTenant,
   turn = 0,
   otherFields,
+  writerLevel,
 }: SpaceRecord): number =>
   (otherFields === undefined ? 0 : turnsInStamp * 2 * tenantStamp) +
-  (turn % turnsInStamp) * 2 * tenantStamp +
+  // The clients that take turns cannot write such a space.
+  (writerLevel === undefined ? turn % turnsInStamp : turnsInStamp - 1) * 2 * tenantStamp +
   (isTenant === true ? tenantStamp : 0) +
   ((hasTableIndexes === true ? schemaVersionMax + 1 : 0) + version) * (schemaVersionMax + 1) +
   newestRow;

@@ -6,6 +6,7 @@ import {
   delaysUnversioned,
   encodeSpaceRecord,
   indexStart,
+  isMigrating,
   isSpaceRow,
   noSpaceRecord,
   prefixesOfSpace,
@@ -100,9 +101,9 @@ export class SchemaService implements SpaceRecords {
   get status(): object | undefined {
     const { spaceRules } = this.#options;
     if (spaceRules.size === 0) return undefined;
-    const migrations = [...spaceRules.all].flatMap(({ name, record: { version, migration } }) =>
-      migration === null ? [] : { space: name, version, phase: migration.phase, rows: migration.rows },
-    );
+    const migrations = [...spaceRules.all]
+      .filter(({ record }) => isMigrating(record))
+      .map(({ name, record: { version, migration } }) => ({ space: name, version, ...migration }));
     return { spaces: spaceRules.size, migrations: migrations.slice(0, migrationsShownMax) };
   }
 
@@ -221,6 +222,11 @@ export class SchemaService implements SpaceRecords {
     if (stored.value === null && isHidden && this.#options.spaceRules.isTenant(tenantIdOf(id)))
       yield* this.#requireUnused(id);
     if (record !== null) {
+      if ((client.level ?? 0) < (decodeSpaceRecord(stored.value).writerLevel ?? 0))
+        throw new DtpError(
+          'change-refused',
+          `"${spaceNameOfId(id)}" needs a client of 0.8.0 or later: upgrade dtp-cluster`,
+        );
       const given = decodeSpaceRecord(record);
       stored = yield* this.#write(
         id,

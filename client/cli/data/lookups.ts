@@ -90,7 +90,7 @@ async function storedSpace(db: Database, name: string, indexName: string): Promi
     throw new DefinitionNeeded(`the index ${indexName} of ${name} is a function, which only your code has`);
   // Until a row is rewritten, only the application's functions and defaults give it the values of its entries.
   if (record.migration !== null)
-    throw new DefinitionNeeded(`the migration of ${name} is unfinished, so a lookup could miss rows`);
+    throw new DefinitionNeeded(`no migration has finished checking the rows of ${name}, so a lookup could miss rows`);
   const options = optionsInForce(record, index);
   if (record.isOfTenant !== true) return space(name, options);
   const slash = name.indexOf('/');

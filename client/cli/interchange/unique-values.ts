@@ -126,7 +126,7 @@ export class UniqueValues {
     );
     const value = Buffer.from(`${keys.length} ${bytes} ${row}`, 'latin1');
     const claims = (entries: Entries, version = 0): Row[] =>
-      [...entries].filter(([, { index }]) => index.isUnique).map(([key]) => ({ key, version, value }));
+      [...entries].filter(([, { isUnique }]) => isUnique === true).map(([key]) => ({ key, version, value }));
     return { taken: claims(after, wanted?.version), released: claims(before, found?.version) };
   }
 

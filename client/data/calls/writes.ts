@@ -6,7 +6,6 @@ import { copyOfKey, spaceOf } from '../../keys/space.ts';
 import { encodeFor } from '../../keys/stored.ts';
 import { checkOperationOptions, flagOf, invalid, operationOptionNames } from '../../options.ts';
 import type { WriteOptions } from '../../options.ts';
-import { warnIfBypassed } from '../indexes/warnings.ts';
 import { routerOf } from '../../router-of.ts';
 import { WriteCall, type SetOptions, type Written } from '../../transaction/single.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
@@ -14,7 +13,7 @@ import { DtpError } from '../../wire/errors.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import type { Handle } from '../handle.ts';
 import { isIndexed } from '../indexes/maintenance.ts';
-import { SpaceWrite } from '../schemas/space-write.ts';
+import { SpaceWrite } from './space-write.ts';
 import { renew, writeKeepingExpiry } from './expiry.ts';
 import { writeInOrder } from './write-order.ts';
 
@@ -67,7 +66,6 @@ export function callFor(db: Handle, write: Write): Startable<Written | undefined
     spaceOf(key) === undefined
       ? new WriteCall(router, key, value, options, operation)
       : new SpaceWrite(db, key, value, options, operation);
-  warnIfBypassed(router, key);
   return operation === undefined ? call : { begin: () => onNode(db, call, { ...write, key: copyOfKey(key) }) };
 }
 

@@ -6,11 +6,25 @@ import { decodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
 import { inSpace, type SpaceDefinition } from '../../keys/space.ts';
 import { convertedOf, decodeOf } from '../../keys/stored.ts';
 import { DtpError } from '../../wire/errors.ts';
+import { limits } from '../../wire/limits.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import { withExpiryOf } from '../../wire/values/expiry.ts';
 import { encodeValue } from '../../wire/values/values.ts';
 
 export type Entries = Map<EncodedKey, IndexEntry>;
+
+/** A row and all its entries fit into one transaction. */
+export const entriesMax = limits.transactionKeysMax - 1;
+
+export function tooManyEntries(row: EncodedKey, entries: Entries): DtpError {
+  const byIndex = [...Map.groupBy(entries.values(), ({ index }) => index)];
+  const [{ label, space, name }, { length }] = byIndex.reduce((a, b) => (b[1].length > a[1].length ? b : a));
+  const key = decodeKey(row);
+  const advice = 'Shorten the list that is indexed, or store each of its items as a row.';
+  const message = `Key ${inspect(key)}: the row has ${entries.size} index entries, ${length} of them in the ${label}; ${entriesMax} are allowed. ${advice}`;
+  const details = { key, space, index: name, actual: entries.size, allowed: entriesMax, advice };
+  return new DtpError('transaction-too-large', message, details);
+}
 
 /**
  * Throws a DtpError that names the row if its value does not fit the schema or an index. With `oversized`, an index of a table

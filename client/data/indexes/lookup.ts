@@ -1,10 +1,12 @@
 /** Lookups outside transactions: reads a page of index entries and the rows that they point to, at the same timestamp. */
+import { perRouter } from '../../connection/per-router.ts';
+import { inspect } from '../../inspect.ts';
 import type { Router } from '../../connection/routing.ts';
 import { rowKeyAt } from '../../formats/index-entry.ts';
 import { spaceIdOf } from '../../formats/space-record.ts';
 import type { ListOptions, LookupReader } from '../../ranges/list.ts';
-import { isBuiltState, isConfirmed, type Trust } from './states.ts';
-import { hasOwnForm, otherFormOf, rowKeyIn } from '../../keys/indexes.ts';
+import { isConfirmed } from './states.ts';
+import { hasOwnForm, otherFormOf, rowKeyIn, type Index, type IndexEntry } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import { inSpace, type LookupDefinition } from '../../keys/space.ts';
@@ -16,18 +18,9 @@ import { limits } from '../../wire/limits.ts';
 import { noPackedRows, RowReader, summaryOf, unpackRows, type PackedRows } from '../../wire/messages/packed-rows.ts';
 import { NEWEST, RangeFlag } from '../../wire/messages/range-messages.ts';
 import type { Value, Version } from '../../wire/messages/transaction.ts';
-import { mismatchError } from './coverage.ts';
 import { FirstMatches, goesBack } from './first-matches.ts';
-import {
-  isStillTrusted,
-  isVersioned,
-  readLocalTrust,
-  requireAgreement,
-  requireBuilt,
-  requireBuiltForPage,
-} from './trust.ts';
-import { noteUse, warnOfFunction, warnOfSkipped } from './warnings.ts';
-import type { Moment } from '../../ranges/instant.ts';
+import { isStillTrusted, readLocalTrust, readTrust, requireBuilt, requireBuiltForPage, type Trust } from './trust.ts';
+import { present, type Moment } from '../../ranges/instant.ts';
 import { asking, type Page } from '../../ranges/page-call.ts';
 import type { Pager } from '../../ranges/pages.ts';
 import { readAt, type Stored } from '../../ranges/point-read.ts';
@@ -71,7 +64,7 @@ export async function missingEntryOf(
  */
 export function rowOfEntry(
   router: Router,
-  { space, index }: LookupDefinition,
+  { space, index, partsNeeded }: LookupDefinition,
   entry: EncodedKey,
   target: Target,
   options: RowOptions,
@@ -81,16 +74,20 @@ export function rowOfEntry(
   const key = inSpace(space, decodeParts(target.key));
   const found = entryOf(key, target.version, target.value, target.writtenAt ?? target.version);
   if (found === undefined) return undefined;
-  let entries: ReadonlyMap<EncodedKey, unknown>;
+  let entries: Map<EncodedKey, IndexEntry>;
   try {
     entries = index.entriesOf(target.key, found.value);
-    warnOfFunction(router, index);
   } catch (error) {
     // A row that the index cannot hold matches no lookup. The list passes `value-invalid` on to `onInvalid`.
     if (!(error instanceof DtpError) || (options.onInvalid !== undefined && error.code === 'value-invalid'))
       throw error;
     warnOfSkipped(router, index, error);
     return undefined;
+  }
+  if (partsNeeded > 0) {
+    const lacksPart = ({ absentAt = Infinity }: Partial<IndexEntry> = {}): boolean => absentAt < partsNeeded;
+    if (lacksPart(entries.get(entry))) return undefined;
+    entries = new Map([...entries].filter(([, each]) => !lacksPart(each)));
   }
   const own = entries.has(entry) ? entry : target.missingEntry;
   if (own !== undefined && entries.has(own)) {
@@ -101,17 +98,28 @@ export function rowOfEntry(
   }
   const isOfOtherDefinition =
     target.version <= (target.entryVersion ?? -1) && !entries.has(otherFormOf(entry, target.key) ?? entry);
-  const canDiffer = (space.versioning !== undefined || space.validator?.hasMigrate === true) && !index.isOfTable;
-  if (isOfOtherDefinition && entries.size > 0 && canDiffer) throw mismatchError({ space, index }, target.key);
+  if (isOfOtherDefinition && entries.size > 0 && !index.isOfTable) throw mismatchError(index, target.key);
   return undefined;
 }
 
-/**
- * Under a version, an entry also stands for the later updates of its row, unless it has expired. A definition that no migration has
- * confirmed must then give the row that entry.
- */
-export const mustMatch = (lookup: LookupDefinition, trust: Trust | null): boolean =>
-  isBuiltState(trust?.state) && !isConfirmed(trust.state, lookup);
+function mismatchError({ label, space, name }: Index, row: EncodedKey): DtpError {
+  const key = decodeParts(row);
+  const advice = 'If the index function or the schema has changed, raise the version, and call db.migrate(space).';
+  const message = `The ${label} lacks the values that this definition gives the row ${inspect(key)}, so a lookup could miss rows. ${advice}`;
+  return new DtpError('index-not-built', message, { space, index: name, key, advice });
+}
+
+/** The labels of the indexes whose lookups have skipped a row. */
+const warnedBy = perRouter(() => new Set<string>());
+/** Bounds memory use if an application derives space names from its data. */
+const warnedMax = 1_000;
+
+function warnOfSkipped(router: Router, { label }: Index, { message }: DtpError): void {
+  const warned = warnedBy(router);
+  if (warned.has(label) || warned.size === warnedMax) return;
+  warned.add(label);
+  router.environment.warn?.(`Lookups skip a row, and perhaps others. ${message}`, 'DTP_ROW_NOT_INDEXED');
+}
 
 function byKey(packed: PackedRows): Map<EncodedKey, Stored> {
   const rows = unpackRows(packed);
@@ -144,14 +152,12 @@ export function lookupSource(
 
   const targetsOf = async ({ rows, count, rowsAt = noPackedRows, isPoint }: Page): Promise<Map<EncodedKey, Target>> => {
     const stored = byKey(rowsAt);
-    const isExact = mustMatch(lookup, trust);
     const space = spaceIdOf(lookup.space.name);
     const pointers: { entry: EncodedKey; entryVersion: Version | undefined; key: EncodedKey }[] = [];
     for (const reader = new RowReader(rows); reader.hasRow; reader.advance()) {
       const key = rowKeyAt(reader, space, lookup.space.tenant !== undefined);
-      const upTo = isExact && reader.bareCell === 0 ? Infinity : reader.version;
       if (key === null || firsts.isKnownRepeat(reader.key, key)) continue;
-      pointers.push({ entry: reader.key, entryVersion: isPoint === true ? undefined : upTo, key });
+      pointers.push({ entry: reader.key, entryVersion: isPoint === true ? undefined : reader.version, key });
     }
     // The nodes would send a wide row again with every page.
     entries.needsRows = 2 * pointers.length >= count;
@@ -179,13 +185,12 @@ export function lookupSource(
     const local = isLocal() ? await entries.next(limit) : null;
     const localTrust = local && (await readLocalTrust(router, lookup, entries.moment, calls));
     if (local !== null && localTrust !== null) {
-      await requireAgreement(router, lookup, localTrust.state, entries.moment);
       confirmedAt = local.at;
       return local;
     }
     trust = await requireBuilt(router, lookup, builtAt, calls);
     const page = local === null ? await entries.next(limit) : isPresent ? await entries.startOver(limit) : local;
-    if (page.isPoint === true || trust === null || !isVersioned(lookup, trust) || page.at >= trust.version) return page;
+    if (page.isPoint === true || trust === null || lookup.index.isOfTable || page.at >= trust.version) return page;
     // At a later timestamp the page may have other rows, whose updates this one does not cover.
     if (entries.isOnlyPage) {
       entries.rewindForAllPages();
@@ -215,7 +220,6 @@ export function lookupSource(
     if (page.at !== confirmedAt) firsts.forgetRows();
     if (isScan) await confirm(page);
     targets = await targetsOf(page);
-    if (isFirst && isPresent && isScan) noteUse(router, lookup.index);
     return page;
   };
 
@@ -285,22 +289,21 @@ async function countEntries(
   const { versioning, tenant } = lookup.space;
   if (versioning === undefined || tenant !== undefined || moment.staleMs !== undefined) return undefined;
   const hasOnePerRow = lookup.index.isOfTable || lookup.index.declaration?.hasEach === false;
-  if (!hasOnePerRow && lookup.form === 'range') return undefined;
+  if ((!hasOnePerRow && lookup.form === 'range') || lookup.partsNeeded > 0) return undefined;
   const trust = await requireBuilt(router, lookup, moment, calls);
-  if (!isBuiltState(trust?.state) || trust.state.isClean !== true || !isConfirmed(trust.state, lookup))
-    return undefined;
+  if (trust === null || !isConfirmed(trust.state, lookup) || !trust.state.isClean) return undefined;
   let count = 0;
   let confirmedAt: number | undefined;
   while (!entries.isDone) {
     const page = await entries.next(limits.pageRowsMax);
     if (summaryOf(page.rows).firstDueMs !== Infinity) return undefined;
     if (!hasOnePerRow && !areOfWholeValue(lookup, page.rows)) return undefined;
-    if (page.at !== confirmedAt && !isStillTrusted(router, trust))
-      await requireBuiltForPage(router, lookup, { trust, moment: entries.moment }, calls);
+    // With any other state, the index may have stale entries at the page's timestamp.
+    const isDue = page.at !== confirmedAt && !isStillTrusted(router, trust);
+    if (isDue && (await readTrust(router, lookup, present, calls))?.version !== trust.version) return undefined;
     confirmedAt = page.at;
     count += page.count;
   }
-  if (moment.at === NEWEST) noteUse(router, lookup.index);
   return count;
 }
 

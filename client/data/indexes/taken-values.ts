@@ -7,11 +7,11 @@ import { routerOf } from '../../router-of.ts';
 import { readCopy } from '../spaces/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { familyOf } from '../../wire/placement/families.ts';
-import { untilDeadline } from '../calls/write-order.ts';
 import type { Handle } from '../handle.ts';
 import { entryValue } from './entries.ts';
 import { claimsOf } from '../spaces/claims.ts';
-import { releaseGlobal, takeGlobal, takenElsewhere } from './global-entries.ts';
+import { releaseGlobal, takeGlobal, takenElsewhere } from './unique.ts';
+import { claimFor } from '../../formats/space-record.ts';
 
 interface GlobalClaim {
   readonly entry: EncodedKey;
@@ -20,6 +20,7 @@ interface GlobalClaim {
 }
 
 const claimsPerStep = 200;
+const untilDeadline = { maxAttempts: Number.MAX_SAFE_INTEGER };
 
 /** The error does not name the other tenant. */
 export async function firstTaken<Claim extends GlobalClaim>(
@@ -42,7 +43,7 @@ function byReading<Claim extends GlobalClaim>(db: Handle, claims: readonly Claim
     return claims.find(
       ({ index, entry, row }, i) => familyOf(rowKeyIn(index, entry, values[i]) ?? row) !== familyOf(row),
     );
-  }, untilDeadline({}));
+  }, untilDeadline);
 }
 
 /** A tenant's role may not read global entries. It takes each value that it does not have, and releases it in the same commit. */
@@ -56,12 +57,12 @@ async function byTaking<Claim extends GlobalClaim>(db: Handle, claims: readonly 
         if (!record.indexes.some(({ name, global, unique }) => name === index.name && global === true && unique))
           return;
         if ((await tx.get(index.keyOf(partsOf(entry), row, decodeParts(row)[0] as TenantFamily))) !== undefined) return;
-        claimsOf(tx.footprint).addExplicit(index.space, record.version);
+        claimsOf(tx.footprint).addExplicit(index.space, claimFor(record));
         takeGlobal(tx, entry, entryValue(row, null), () => errorOf((taken = claim)));
         releaseGlobal(tx, entry, entryValue(row, null));
       };
       await Promise.all(claims.map(probe));
-    }, untilDeadline({}));
+    }, untilDeadline);
     return undefined;
   } catch (error) {
     if (error instanceof DtpError && error.code === 'unique-violation') return taken;

@@ -4,10 +4,10 @@
  */
 import type { Router } from '../../connection/routing.ts';
 import { claimsOf } from '../spaces/claims.ts';
-import { serves, type BuiltState, type Trust } from './states.ts';
+import { absent, serves, stateIn, type BuiltState } from './states.ts';
 import { encodeKey, type EncodedKey } from '../../keys/keys.ts';
 import type { LookupDefinition, Parts } from '../../keys/space.ts';
-import { isStillTrusted, notBuilt, readTrust } from './trust.ts';
+import { isStillTrusted, notBuilt, readTrust, type Trust } from './trust.ts';
 import { present } from '../../ranges/instant.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { joinedAttempts } from '../../transaction/turn.ts';
@@ -22,13 +22,13 @@ export async function validateLookup(
 ): Promise<void> {
   const { space, index, family = [] } = lookup;
   const attempt = tx.attempt();
-  const runAgain = (): void => attempt.retry(notBuilt(lookup, undefined, present));
+  const runAgain = (): void => attempt.retry(notBuilt(lookup, absent, present));
   if (trust === null) {
     if (await hasRows(tx, [family, space.tenant?.space as string])) runAgain();
     return;
   }
   // The nodes refuse a commit that writes if another version is in force by then.
-  claimsOf(tx.footprint).addForDefinition(space, trust.inForce ?? (trust.state as BuiltState).version);
+  claimsOf(tx.footprint).addForDefinition(space, trust.claim ?? (trust.state as BuiltState).version);
   if (tx.moment.at !== NEWEST) return;
   // A transaction that only reads, or that throws, takes effect after its last read.
   const isCurrent = async (): Promise<boolean> =>
@@ -41,7 +41,7 @@ export async function validateLookup(
     if (!(await isCurrent())) return runAgain();
     if (!joinedAttempts.has(attempt)) return;
     // A hold can outlast the version that it has claimed, so it holds the state too.
-    const state = await closing.get(index.stateKey);
+    const state = await stateIn(closing, space.name, index.name);
     if (!serves(state, lookup)) runAgain();
   });
 }

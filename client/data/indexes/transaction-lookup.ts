@@ -8,7 +8,7 @@ import type { Router } from '../../connection/routing.ts';
 import { asking } from '../../ranges/page-call.ts';
 import { Pager } from '../../ranges/pages.ts';
 import { RangeFlag } from '../../wire/messages/range-messages.ts';
-import { serves, type Trust } from './states.ts';
+import { absent, serves, stateIn } from './states.ts';
 import { hasOwnForm, rowKeyIn } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey, type EncodedKey } from '../../keys/keys.ts';
@@ -16,9 +16,8 @@ import { spaceOf, type LookupDefinition } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import { refuseUnknown } from '../../options.ts';
 import { AttemptRows } from '../../ranges/attempt-lists.ts';
-import { isStillTrusted, isVersioned, knownTrust, notBuilt, requireBuilt } from './trust.ts';
-import { noteUse } from './warnings.ts';
-import { lookupPageRows, missingEntryOf, mustMatch, rowOfEntry, type Target } from './lookup.ts';
+import { isStillTrusted, knownTrust, notBuilt, requireBuilt, type Trust } from './trust.ts';
+import { lookupPageRows, missingEntryOf, rowOfEntry, type Target } from './lookup.ts';
 import type { Stored } from '../../ranges/point-read.ts';
 import { flagsOf, rowOptionNames, type Row, type RowOptions, type Rows } from '../../ranges/rows.ts';
 import { selectionOf, type Selector } from '../../ranges/selector.ts';
@@ -26,13 +25,11 @@ import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { packRows, type RowReader } from '../../wire/messages/packed-rows.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
-import { hasExpiry } from '../../wire/values/expiry.ts';
 import type { Handle } from '../handle.ts';
 import { validateLookup } from './tenant-lookup.ts';
 import { entriesOf } from './entries.ts';
 import { FirstMatches } from './first-matches.ts';
-import { attemptsLeftMin } from './inserts.ts';
-import { rowsChangedBy } from './maintenance.ts';
+import { attemptsLeftMin, rowsChangedBy } from './maintenance.ts';
 import { rowsOfSpace } from '../spaces/scan.ts';
 
 type Found = [entry: EncodedKey, target: Target];
@@ -57,13 +54,11 @@ export function lookUp(
   const wantsFirst =
     lookup.isOfOneValue && options.limit === 1 && !reverse && (options.onInvalid ?? where) === undefined;
   const asKey = lookup.isOfWholeValue ? 'whole' : wantsFirst ? 'first' : undefined;
-  const versionOf = (version: Version, expires: boolean): Version =>
-    !expires && mustMatch(lookup, trust) ? Infinity : version;
   const space = spaceIdOf(lookup.space.name);
   const decode = (reader: RowReader): Pointer => [
     reader.key,
     rowKeyAt(reader, space, lookup.space.tenant !== undefined),
-    versionOf(reader.version, reader.bareCell !== 0),
+    reader.version,
   ];
   const firsts = new FirstMatches(lookup, reverse);
   const nextPageSize = (): number => firsts.entriesFor(where === undefined ? Math.max(1, limit) : pageSize, pageSize);
@@ -74,8 +69,7 @@ export function lookUp(
   async function* fromKnownEntry(): AsyncGenerator<Pointer> {
     const { index, from } = lookup;
     const { version, value } = await read(from);
-    if (value !== null)
-      yield [from, rowKeyIn(index, from, decodeOf(index.stateKey, value)), versionOf(version, hasExpiry(value))];
+    if (value !== null) yield [from, rowKeyIn(index, from, decodeOf(index.stateKey, value)), version];
     if (asKey === 'first') yield* list();
   }
   const changed = new Set(rowsChangedBy(tx).keys());
@@ -95,7 +89,6 @@ export function lookUp(
   };
 
   const page = async (count: number): Promise<Found[]> => {
-    const isFirst = own === null;
     if (own === null) {
       trust = knownTrust(router, lookup, tx.moment) ?? (await trustNow());
       own = await ownEntries;
@@ -107,7 +100,6 @@ export function lookUp(
       else entries.push(next.value);
     }
     await confirm();
-    if (isFirst) noteUse(router, lookup.index);
     const last = entries.at(-1)?.[0];
     const isReached = ([entry]: Found): boolean => isDone || (last !== undefined && !comesBefore(last, entry));
     const reached = own.filter(isReached);
@@ -154,12 +146,11 @@ async function validateIndex(
 ): Promise<void> {
   const router = routerOf(db);
   if (lookup.family !== undefined) return validateLookup(router, tx, lookup, trust);
-  if (trust === null && lookup.space.versioning !== undefined && !lookup.index.isOfTable)
-    return validateEmpty(router, tx, lookup);
-  if (trust === null || !isVersioned(lookup, trust)) return;
+  if (lookup.index.isOfTable) return;
+  if (trust === null) return validateEmpty(router, tx, lookup);
   // A later version can write rows without touching these entries, so the commit validates the state too.
   if (tx.attempt().number === 1) tx.footprint.offer([encodeKey(lookup.index.stateKey), trust.version, trust.value]);
-  const state = await tx.get(lookup.index.stateKey);
+  const state = await stateIn(tx, lookup.space.name, lookup.index.name);
   if (!serves(state, lookup)) throw notBuilt(lookup, state, tx.moment);
 }
 
@@ -191,8 +182,7 @@ async function validateEmpty(router: Router, tx: Transaction, lookup: LookupDefi
     const { range, gap } = selectionOf(rows, router.view.partitions);
     const ask = asking(router, { signal: attempt.signal });
     const pager = new Pager(router, ask, { range, gap, moment, flags: RangeFlag.keysOnly });
-    while (!pager.isDone)
-      if ((await pager.next(1)).count > 0) return attempt.retry(notBuilt(lookup, undefined, moment));
+    while (!pager.isDone) if ((await pager.next(1)).count > 0) return attempt.retry(notBuilt(lookup, absent, moment));
     Object.assign(tx.footprint.list(range), { to: range.to, at: pager.moment.at });
   }
 }

@@ -1,13 +1,13 @@
 /** Tries a migration on all rows without writing. It is the whole of `dryRun`, and the first step of a real migration. */
 import { namesField, type Shape } from '../../formats/declared-fields.ts';
-import { recordedShape } from '../../formats/space-record.ts';
+import { levelOfDefaultVersions, recordedShape } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { acceptedAs, fieldNameOf } from '../../keys/field-paths.ts';
-import { serves } from '../indexes/states.ts';
+import { absent, readStates, serves, type BuiltState } from '../indexes/states.ts';
 import type { Index, IndexEntry } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
-import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
+import { schemaVersionFor, withSparseIndexes, type SpaceDefinition } from '../../keys/space.ts';
 import type { Handle } from '../handle.ts';
 import type { OperationOptions } from '../../options.ts';
 import { marksOf, type Mark } from '../../ranges/marks.ts';
@@ -28,7 +28,7 @@ import { hashOf, RepeatedHashes } from './duplicates.ts';
 import { IndexComparison, type Pages } from './index-comparison.ts';
 import type { DroppedField, DuplicateValue, FailingRow, MigrationCheck } from './migration-types.ts';
 import { entriesIfKnown, planOf, type MigrationPlan } from './row-plans.ts';
-import { readStates, removedIndexes } from './index-changes.ts';
+import { removedIndexes } from './index-changes.ts';
 
 export interface CheckOptions {
   readonly calls: OperationOptions;
@@ -39,7 +39,7 @@ export interface CheckOptions {
 
 /** They have exactly their entries, as long as no row or entry has changed since the marks. */
 export interface ExactIndexes {
-  readonly names: readonly string[];
+  readonly indexes: readonly Index[];
   readonly marks: readonly Mark[];
 }
 
@@ -48,8 +48,12 @@ const comparisonsAtOnce = 4;
 const keysOfDuplicateMax = 10;
 
 /** The global copies have all duplicates of the local entries. */
-const mustBeUnique = ({ index, isGlobal = false }: IndexEntry): boolean =>
-  index.isUnique && isGlobal === index.isGlobal;
+const mustBeUnique = ({ index, isUnique, isGlobal = false }: IndexEntry): boolean =>
+  isUnique === true && isGlobal === index.isGlobal;
+
+/** The definition with the entries that a pass gives its rows at this feature level. */
+export const atLevel = (space: SpaceDefinition, level: number): SpaceDefinition =>
+  level < levelOfDefaultVersions ? withSparseIndexes(space) : space;
 
 export class RowCheck {
   readonly #db: Handle;
@@ -77,7 +81,7 @@ export class RowCheck {
     const own = space.indexes.filter((index) => !index.isOfTable);
     this.#recorded = recordedShape(await readRecord(routerOf(db), space.name, calls));
     const states = await readStates(db, space.name, calls);
-    for (const index of own.filter((each) => serves(states.get(each.name), { space, index: each })))
+    for (const index of own.filter((each) => serves(states.get(each.name) ?? absent, { space, index: each })))
       this.#comparisons.push(new IndexComparison({ db, space, calls }, index));
     const compared = entriesOfIndexes(
       space,
@@ -89,7 +93,8 @@ export class RowCheck {
     const pagesOf: Pages = (selectors, options) => this.#pagesOf(selectors, options);
     await inParallel(this.#comparisons.values(), comparisonsAtOnce, async (comparison) => {
       await comparison.addStored(pagesOf);
-      if (await comparison.isEqual(pagesOf)) kept.add(comparison.index);
+      if (await comparison.isEqual(states.get(comparison.index.name) as BuiltState, pagesOf))
+        kept.add(comparison.index);
     });
     const built = own.filter((index) => !kept.has(index));
     // The values of an index that has all of its entries are unique already.
@@ -112,8 +117,8 @@ export class RowCheck {
 
   /** Call it after `run`. */
   get exactIndexes(): ExactIndexes {
-    const names = this.#comparisons.filter(({ differs }) => !differs).map(({ index }) => index.name);
-    return { names, marks: this.#marks };
+    const indexes = this.#comparisons.filter(({ differs }) => !differs).map(({ index }) => index);
+    return { indexes, marks: this.#marks };
   }
 
   async *#pagesOf(selectors: Scanned[], options?: ScanOptions): AsyncGenerator<ScannedPage, void> {

@@ -1,31 +1,26 @@
-/** Reads and changes the states of all indexes of a space. */
+/** Finds the indexes that a migration must build or drop, and changes their states. */
 import type { SpaceRecord } from '../../formats/space-record.ts';
 import { featureFamily } from '../../keys/feature-keys.ts';
-import { isClosedState, isConfirmed, type ClosedState } from '../indexes/states.ts';
-import { stateKeyOf } from '../../keys/indexes.ts';
+import {
+  absent,
+  builtState,
+  closed,
+  isConfirmed,
+  readStates,
+  setState,
+  statesIn,
+  type States,
+} from '../indexes/states.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import type { OperationOptions } from '../../options.ts';
 import { firstKeyIn } from '../../ranges/point-read.ts';
-import type { Row } from '../../ranges/rows.ts';
 import { entriesOfIndex } from '../spaces/scan.ts';
 import { select, type Selector } from '../../ranges/selector.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
-
-/** By the name of the index. */
-export type States = ReadonlyMap<string, unknown>;
-
-const statesOf = (rows: readonly Row[]): States => new Map(rows.map(({ key, value }) => [String(key[1]), value]));
-
-export async function readStates(db: Handle<unknown>, space: string, calls: OperationOptions): Promise<States> {
-  return statesOf(await db.list([featureFamily('index', space)], calls).toArray());
-}
-
-export async function statesIn(tx: Transaction, space: string): Promise<States> {
-  return statesOf(await tx.list([featureFamily('index', space)]).toArray());
-}
+import { ownIndexesOf } from '../schemas/compatibility.ts';
 
 /** Makes lookups in these indexes reject. Returns whether readers may still trust one of them. */
 export function closeIndexes(
@@ -36,12 +31,22 @@ export function closeIndexes(
 ): boolean {
   let wasOpen = false;
   for (const name of names) {
-    const state = states.get(name);
-    wasOpen ||= state !== undefined && !isClosedState(state);
-    const isNew = isClosedState(state) ? state.isNew : state === undefined;
-    tx.set(stateKeyOf(space, name), { closedBy: version, ...(isNew && { isNew }) } satisfies ClosedState);
+    const state = states.get(name) ?? absent;
+    wasOpen ||= state.kind !== 'absent' && state.kind !== 'closed';
+    setState(tx, space, name, closed(state, version));
   }
   return wasOpen;
+}
+
+/** For indexes that a pass has made exact. `before` has their states at its start: a later write of one means new stale entries. */
+export async function markExact(tx: Transaction, space: SpaceDefinition, before: States): Promise<void> {
+  const states = await statesIn(tx, space.name);
+  for (const index of ownIndexesOf(space)) {
+    const state = states.get(index.name);
+    const built = builtState({ space, index }, state ?? absent);
+    const isClean = built.isClean || state?.storedAt === before.get(index.name)?.storedAt;
+    setState(tx, space.name, index.name, { ...built, isClean });
+  }
 }
 
 /** Selects the entries of all indexes of a space. Their names are strings, which come before numbers. */
@@ -84,7 +89,7 @@ export async function isMigrated(
   calls: OperationOptions,
 ): Promise<boolean> {
   if (record.version !== schemaVersionFor(space).version || record.migration !== null) return false;
-  const indexes = space.indexes.filter((index) => !index.isOfTable);
-  const states = await Promise.all(indexes.map((index) => db.get(index.stateKey, calls)));
-  return indexes.every((index, i) => isConfirmed(states[i], { space, index }));
+  const indexes = ownIndexesOf(space);
+  const states = indexes.length === 0 ? undefined : await readStates(db, space.name, calls);
+  return indexes.every((index) => isConfirmed(states?.get(index.name) ?? absent, { space, index }));
 }

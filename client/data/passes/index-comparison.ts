@@ -6,25 +6,28 @@
  * the scans. docs/how-features-work.md explains why such a write cannot hide a difference.
  */
 import { hash } from 'node:crypto';
-import { isBuiltState } from '../indexes/states.ts';
-import { rowKeyIn, type Index } from '../../keys/indexes.ts';
+import type { BuiltState } from '../indexes/states.ts';
+import { otherFormOf, rowKeyIn, type Index } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import type { Entries } from '../indexes/entries.ts';
 import { entriesPlan, removeStale, repairRows, staleAmong, type Job, type RowPlan, type StaleEntry } from './repair.ts';
-import { firstMissedOf } from '../indexes/coverage.ts';
 import { entriesOfIndexes, rowsOfSpace, type ScannedPage, type ScanOptions, type StoredRow } from '../spaces/scan.ts';
 import type { Scanned } from '../../ranges/selector.ts';
 import { routerOf } from '../../router-of.ts';
 import { xxh32 } from '../../wire/placement/xxh32.ts';
 import { dueMsOf } from '../../wire/values/expiry.ts';
 import { entriesIfKnown } from './row-plans.ts';
+import { asking } from '../../ranges/page-call.ts';
+import { readMany } from '../../ranges/read-many.ts';
 
 export type Pages = (selectors: Scanned[], options?: ScanOptions) => AsyncIterable<ScannedPage>;
 type Reader = Pick<Job, 'db' | 'space' | 'calls'>;
 
 const buckets = 2 ** 20;
+/** A row and its entries expire in separate commits, so a row that is about to expire proves nothing. */
+const expiryMarginMs = 10_000;
 
 export class IndexComparison {
   readonly index: Index;
@@ -69,20 +72,44 @@ export class IndexComparison {
   }
 
   /** Entries that a write without the definition has left behind are no difference, because lookups skip them. */
-  async isEqual(pagesOf: Pages): Promise<boolean> {
+  async isEqual(state: BuiltState, pagesOf: Pages): Promise<boolean> {
     if (!this.differs) return true;
-    const { db, space, calls } = this.#reader;
-    for await (const { rows, moment } of pagesOf(rowsOfSpace(space))) {
-      const page = { rows: rows.filter(({ key }) => this.mayDiffer(key)), moment };
-      if ((await firstMissedOf(routerOf(db), { space, index: this.index }, page, calls)) !== undefined) return false;
-    }
-    // Under a version no write leaves an entry behind, and a row can be newer than its entries.
-    const isEnforced = isBuiltState(await db.get(this.index.stateKey, calls));
+    for await (const page of pagesOf(rowsOfSpace(this.#reader.space)))
+      if (await this.#lacksEntry(state, page)) return false;
+    // A row can be newer than its entries only in an index that has been exact.
+    const isEnforced = state.isClean;
     // If an earlier version gives a row more entries, its lookups would miss the rows that this one writes.
     for await (const stale of this.staleEntries(pagesOf))
       if (stale.some((entry) => entry.isOfOtherDefinition === true || (isEnforced && entry.hasRow === true)))
         return false;
     return true;
+  }
+
+  /** Whether a lookup would miss one of these rows. The entries with absent parts are added later, if the index lacks them. */
+  async #lacksEntry({ hasAbsentParts }: BuiltState, { rows, moment }: ScannedPage): Promise<boolean> {
+    const { db, space, calls } = this.#reader;
+    const router = routerOf(db);
+    const soonMs = router.wallMsAt(moment.at) + expiryMarginMs;
+    const expected = rows
+      .filter(({ key, value, version }) => this.mayDiffer(key) && (dueMsOf(value, version) ?? Infinity) > soonMs)
+      .flatMap(({ key, value }) =>
+        [...(entriesIfKnown(space, key, value) ?? [])]
+          .filter(([, { absentAt }]) => hasAbsentParts || absentAt === undefined)
+          .map(([entry]) => ({ entry, row: key })),
+      );
+    const absentAmong = async (some: typeof expected): Promise<typeof expected> => {
+      const keys = some.map(({ entry }) => entry);
+      const found = await readMany(router, asking(router, calls), keys, moment);
+      const holderOf = (entry: EncodedKey): EncodedKey | null =>
+        rowKeyIn(this.index, entry, decodeOf(this.index.stateKey, found.get(entry)?.value ?? null));
+      return some.filter(({ entry, row }) => holderOf(entry) !== row);
+    };
+    // Lookups also accept an entry that was written with the opposite `unique`.
+    const others = (await absentAmong(expected)).map(({ entry, row }) => ({
+      entry: otherFormOf(entry, row) ?? entry,
+      row,
+    }));
+    return (await absentAmong(others)).length > 0;
   }
 
   get #entries(): Scanned[] {

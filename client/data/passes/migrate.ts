@@ -2,20 +2,23 @@
 import { inspect } from '../../inspect.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import type { Handle } from '../handle.ts';
-import { requireSamples } from '../indexes/entry-check.ts';
-import type { AnySpace } from './reindex.ts';
+import { addAbsentParts, repair, type AnySpace } from './reindex.ts';
 import { reserveNames } from '../schemas/tenant-records.ts';
 import { checkOptions, flagOf, invalid } from '../../options.ts';
 import { reportingProgress } from '../../partial-work.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { indexesToSample, requireCompatible } from '../schemas/compatibility.ts';
+import { ownIndexesOf, requireCompatible } from '../schemas/compatibility.ts';
 import { readRecord } from '../spaces/records.ts';
-import { RowCheck } from './check-rows.ts';
+import { atLevel, RowCheck } from './check-rows.ts';
 import { Migration, type StepProgress } from './migration.ts';
 import { isMigrated } from './index-changes.ts';
 import { targetOf } from './target.ts';
 import type { Migrated, MigrateOptions } from './migration-types.ts';
+import { levelOfDefaultVersions, type SpaceRecord } from '../../formats/space-record.ts';
+import { absent, readStates, serves } from '../indexes/states.ts';
+import { addTraits, lacksTraits } from '../schemas/first-record.ts';
+import type { OperationOptions } from '../../options.ts';
 
 const optionNames: Record<keyof MigrateOptions, true> = {
   dryRun: true,
@@ -68,7 +71,7 @@ function definitionOf(given: AnySpace): SpaceDefinition {
   const space = typeof given?.all === 'function' ? spaceOf(given.all()) : undefined;
   if (space === undefined) throw invalid('space', 'a space, or an array of spaces,', given);
   if (space.versioning !== undefined) return space;
-  const message = `Space ${inspect(space.name)} has no version. Give it { version: 1 }, or build its indexes with db.reindex.`;
+  const message = `Space ${inspect(space.name)} has no schema, index or version, so there is nothing to migrate.`;
   throw new DtpError('invalid-argument', message, { argument: 'space', space: space.name });
 }
 
@@ -79,16 +82,15 @@ async function check(db: Handle, space: SpaceDefinition, options: MigrateOptions
   const router = routerOf(db);
   const record = await readRecord(router, space.name, calls);
   requireCompatible(space, record);
-  if (dryRun !== true && (await isMigrated(db, space, record, calls))) {
-    await requireSamples(router, space, { sampled: indexesToSample(space, record), claim: record.version });
-    return async () => ({ version: record.version, rows: 0, rewritten: 0, built: [], dropped: [] });
-  }
+  if (dryRun !== true && (await isMigrated(db, space, record, calls))) return () => complete(db, space, record, calls);
+  const isShared = space.versioning?.isImplicit === true && space.tenant === undefined && record.version === 0;
+  if (dryRun !== true && isShared && router.level < levelOfDefaultVersions) return () => buildOnly(db, space, calls);
   const dropFields = [...named, ...(space.versioning?.droppedSince(record.version) ?? [])];
   const target = await targetOf(db, space, calls);
   const onProgress = (progress: StepProgress): void => options.onProgress?.({ space: space.name, ...progress });
   if (dryRun === true) {
     const afterPage = (rows: number): void => onProgress({ phase: 'checking', rows, rewritten: 0 });
-    const found = await new RowCheck(db, target.space, { calls, dropFields, afterPage }).run();
+    const found = await new RowCheck(db, atLevel(target.space, router.level), { calls, dropFields, afterPage }).run();
     return async () => found;
   }
   const migration = new Migration(db, target, { calls, dropFields, onProgress });
@@ -98,4 +100,24 @@ async function check(db: Handle, space: SpaceDefinition, options: MigrateOptions
     if (record.version === 0) await reserveNames(router, space, calls);
     return migration.run();
   };
+}
+
+/** Adds what 0.7.0, or a lower feature level, has left out of a space that is migrated. */
+async function complete(
+  db: Handle,
+  space: SpaceDefinition,
+  record: SpaceRecord,
+  calls: OperationOptions,
+): Promise<Migrated> {
+  if (lacksTraits(record)) await addTraits(db, space, record, calls.timeoutMs);
+  const rows = await addAbsentParts(db, space, calls);
+  return { version: record.version, rows, rewritten: 0, built: [], dropped: [] };
+}
+
+/** A version in force would refuse the programs of 0.7.0 that have the same definition. */
+async function buildOnly(db: Handle, space: SpaceDefinition, calls: OperationOptions): Promise<Migrated> {
+  const states = await readStates(db, space.name, calls);
+  const built = ownIndexesOf(space).filter((index) => !serves(states.get(index.name) ?? absent, { space, index }));
+  const { rows } = built.length === 0 ? { rows: 0 } : await repair(db, space, calls);
+  return { version: 1, rows, rewritten: 0, built: built.map(({ name }) => name), dropped: [] };
 }

@@ -18,11 +18,6 @@ export interface Progress {
   readonly dropFields: readonly string[];
   /** Those of `built` that had no entries to keep. Clients of 0.6.0 leave it out. */
   readonly empty?: readonly string[];
-  /**
-   * A client of 0.6.0 rewrites all entries, and then deletes those that are older than the timestamp here. Later clients leave
-   * entries in place, so they store null, at which 0.6.0 begins again.
-   */
-  readonly inForceAt: null;
 }
 
 export const keyAfter = ({ after }: Progress): EncodedKey | undefined =>

@@ -9,23 +9,22 @@
 import { pause } from '../../connection/retry.ts';
 import type { Router } from '../../connection/routing.ts';
 import { claimsOf } from '../spaces/claims.ts';
-import { withFields, type SpaceRecord } from '../../formats/space-record.ts';
+import { claimFor, indexesAbsentParts, isUnchecked, withFields, type SpaceRecord } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { acceptedAs, fieldNameOf } from '../../keys/field-paths.ts';
 import { fieldsTextOf } from '../schemas/omitted-fields.ts';
-import { builtState, isClosedState, serves } from '../indexes/states.ts';
+import { absent, readStates, serves, statesIn, type States } from '../indexes/states.ts';
 import { stateKeyOf, type Index, type TenantFamily } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
-import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
+import { hasTableIndexes, schemaVersionFor, withSparseIndexes, type SpaceDefinition } from '../../keys/space.ts';
 import type { Handle } from '../handle.ts';
-import { entriesPlan, type Job } from './repair.ts';
+import { dropEntries, entriesPlan, type Job } from './repair.ts';
 import { definitionKey } from '../spaces/table-definition.ts';
 import { markTableIndexes } from '../tables/index-mark.ts';
 import { finishErasure } from '../tenants/deletion.ts';
 import { publishStates } from '../schemas/tenant-records.ts';
 import type { OperationOptions } from '../../options.ts';
 import { trustWaitMs } from '../indexes/trust.ts';
-import { forgetPlainWrites, forgetUse } from '../indexes/warnings.ts';
 import { isUnchanged, marksOf } from '../../ranges/marks.ts';
 import {
   entriesOfIndexes,
@@ -36,21 +35,20 @@ import {
   type StoredRow,
 } from '../spaces/scan.ts';
 import type { Scanned } from '../../ranges/selector.ts';
-import { inHalves, inParallel, inSlices } from '../../ranges/steps.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction, VersionedValue } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { endOfKeys } from '../../wire/placement/key-range.ts';
-import { finished, inForce, requireCompatible } from '../schemas/compatibility.ts';
-import { droppedFieldError, refusalOf, RowCheck, type ExactIndexes } from './check-rows.ts';
+import { finished, inForce, ownIndexesOf, requireCompatible, withAbsentParts } from '../schemas/compatibility.ts';
+import { atLevel, droppedFieldError, refusalOf, RowCheck, type ExactIndexes } from './check-rows.ts';
 import { behind, keyAfter, progressKeyOf, type Progress } from './migration-progress.ts';
 import type { Migrated, MigrateProgress } from './migration-types.ts';
-import { isRecorded, recordIfEmpty } from '../schemas/first-record.ts';
+import { isRecorded, recordFirstVersion } from '../schemas/first-record.ts';
 import { changeRecord, readRecord } from '../spaces/records.ts';
 import { IndexComparison, repairIndexes } from './index-comparison.ts';
 import { rewriteRows, type RewriteJob } from './rewrite-rows.ts';
 import { planOf, type MigrationPlan } from './row-plans.ts';
-import { closeIndexes, hasIndex, isMigrated, removedIndexes, statesIn, type States } from './index-changes.ts';
+import { closeIndexes, hasIndex, isMigrated, markExact, removedIndexes } from './index-changes.ts';
 import { targetOf, type Target } from './target.ts';
 
 export type StepProgress = Omit<MigrateProgress, 'space'>;
@@ -91,15 +89,15 @@ export class Migration {
   readonly #router: Router;
   #target: Target;
   readonly #version: number;
-  /** The indexes of a table of the gateway get their entries too, but the gateway owns their states. */
-  readonly #indexes: readonly Index[];
+  /** For the version in force, as this call has last seen it. */
+  #claim = 0;
   readonly #options: MigrationOptions;
   /** As this call has last read or written it. */
   #stored: StoredProgress;
   /** The last progress of this version that was seen. */
   #progress: Progress | undefined;
   #reportedMs = -Infinity;
-  #exact: ExactIndexes = { names: [], marks: [] };
+  #exact: ExactIndexes = { indexes: [], marks: [] };
   /** The indexes to build, as `checkRows` has found them while this version was in force. */
   #checked: { readonly inForce: number; readonly built: readonly string[] | undefined } | undefined;
 
@@ -109,22 +107,20 @@ export class Migration {
     this.#router = routerOf(db);
     this.#target = target;
     this.#version = schemaVersionFor(space).version;
-    this.#indexes = space.indexes.filter((index) => !index.isOfTable);
     this.#options = options;
   }
 
   /** Does the check of `run` in advance. It changes nothing. */
-  async checkRows({ version }: SpaceRecord): Promise<void> {
-    if (version === this.#version || (await this.#readProgress()) !== undefined) return;
+  async checkRows(record: SpaceRecord): Promise<void> {
+    if (this.#isChecked(record) || (await this.#readProgress()) !== undefined) return;
     try {
-      this.#checked = { inForce: version, built: await this.#check() };
+      this.#checked = { inForce: record.version, built: await this.#check() };
     } catch (error) {
       if (!(error instanceof Overtaken)) throw error;
     }
   }
 
   async run(): Promise<Migrated> {
-    forgetPlainWrites(this.#router, this.#space.name);
     for (;;) {
       try {
         if (await this.#takeNextStep()) break;
@@ -137,7 +133,6 @@ export class Migration {
       }
     }
     const { rows = 0, built = [], dropped = [] } = this.#progress ?? {};
-    for (const name of [...built, ...dropped]) forgetUse(this.#router, this.#space.name, name);
     return { version: this.#version, rows, rewritten: this.counts.rewritten, built, dropped };
   }
 
@@ -147,10 +142,11 @@ export class Migration {
     const progress = await this.#readProgress();
     const record = await readRecord(this.#router, this.#space.name, this.#options.calls);
     requireCompatible(this.#space, record);
+    this.#claim = claimFor(record);
     // A first write may be waiting for the readers of older indexes, and a migration that took its record over would end that wait.
     if (record.version === this.#version && !isRecorded(record)) {
       this.hasChanged = true;
-      await recordIfEmpty(this.#db, this.#space, record);
+      await recordFirstVersion(this.#db, this.#space, record);
     }
     if (record.version < this.#version) await this.#putIntoForce(record, progress);
     else if (progress?.phase === 'done') await this.#end();
@@ -184,7 +180,7 @@ export class Migration {
     const built = begun?.built ?? checked ?? (await this.#check());
     if (built === undefined) return;
     const dropped = await removedIndexes(this.#db, space, calls);
-    const mayBeTrusted = await this.#commit(record.version, async (tx) => {
+    const mayBeTrusted = await this.#commit(async (tx) => {
       const [stored, states] = await Promise.all([tx.get<Progress | undefined>(this.#key), statesIn(tx, space.name)]);
       if (stored !== undefined && stored.version > this.#version) return undefined;
       if (stored?.version !== this.#version) tx.set(this.#key, this.#newProgress(built, dropped, states));
@@ -197,7 +193,7 @@ export class Migration {
     // The process that has begun may have stopped before the readers of tenants could see its states.
     await this.#awaitReaders(mayBeTrusted || (space.tenant !== undefined && begun !== undefined));
     const raised = (current: SpaceRecord): SpaceRecord | undefined =>
-      current.version === record.version ? inForce(space, current, statusAtStart, built) : undefined;
+      current.version === record.version ? inForce(space, current, statusAtStart, this.#router.level) : undefined;
     await changeRecord(this.#router, space.name, raised, calls);
   }
 
@@ -211,7 +207,7 @@ export class Migration {
       if (await this.#hasBegunElsewhere()) throw new Overtaken();
       dueMs = this.#router.nowMs() + reportEveryMs;
     };
-    const rowCheck = new RowCheck(this.#db, this.#space, { calls, dropFields, afterPage });
+    const rowCheck = new RowCheck(this.#db, atLevel(this.#space, this.#router.level), { calls, dropFields, afterPage });
     const check = await rowCheck.run();
     this.#exact = rowCheck.exactIndexes;
     // The findings are void if rows were migrated meanwhile.
@@ -222,7 +218,11 @@ export class Migration {
 
   async #hasBegunElsewhere(): Promise<boolean> {
     if ((await this.#readProgress()) !== undefined) return true;
-    return (await readRecord(this.#router, this.#space.name, this.#options.calls)).version >= this.#version;
+    return this.#isChecked(await readRecord(this.#router, this.#space.name, this.#options.calls));
+  }
+
+  #isChecked(record: SpaceRecord): boolean {
+    return record.version > this.#version || (record.version === this.#version && !isUnchecked(record));
   }
 
   /** Begins the passes. It is also the way in if the version is in force, but one of its indexes is not built. */
@@ -236,7 +236,7 @@ export class Migration {
     if (record.hasTableIndexes === true || hasTableIndexes(space)) await markTableIndexes(this.#db, space.name, calls);
     const dropped = await removedIndexes(this.#db, space, calls);
     // A writer without a version may have marked an index as built since it was closed.
-    const { progress, wasOpen } = await this.#commit(this.#version, async (tx) => {
+    const { progress, wasOpen } = await this.#commit(async (tx) => {
       await this.#requireUnchanged(tx);
       const states = await statesIn(tx, space.name);
       const built = [...new Set([...(begun?.built ?? []), ...this.#unserved(states)])];
@@ -256,32 +256,33 @@ export class Migration {
   }
 
   async #build(begun: Progress): Promise<void> {
-    const space = this.#space;
+    const { name } = this.#space;
+    const { calls } = this.#options;
     // This schema decides which fields stay in the rows, and another may have put the version into force.
-    await changeRecord(
-      this.#router,
-      space.name,
-      (now) => (now.version === this.#version ? withFields(now, fieldsTextOf(space)) : undefined),
-      this.#options.calls,
-    );
-    const job = this.#job('cleaning');
+    const prepared = (now: SpaceRecord): SpaceRecord | undefined => {
+      if (now.version !== this.#version) return undefined;
+      const whole = withAbsentParts(this.#space, now, this.#router.level);
+      return withFields(whole ?? now, fieldsTextOf(this.#space)) ?? whole;
+    };
+    const record = await changeRecord(this.#router, name, prepared, calls);
+    if (record.version !== this.#version) throw new Overtaken();
+    this.#claim = claimFor(record);
+    const space = indexesAbsentParts(record) ? this.#space : withSparseIndexes(this.#space);
+    const states = await readStates(this.#db, name, calls);
+    const job = this.#job('cleaning', space);
     // Every writer maintains the indexes by now, so one that is exact stays so.
-    const { names, marks } = this.#exact;
-    const once = { ...this.#options.calls, maxAttempts: 1 };
-    const isStillExact = names.length > 0 && (await isUnchanged((fn) => this.#db.transaction(fn, once), marks));
-    const open = space.indexes.filter(({ name }) => !isStillExact || !names.includes(name));
+    const { indexes, marks } = this.#exact;
+    const once = { ...calls, maxAttempts: 1 };
+    const isStillExact = indexes.length > 0 && (await isUnchanged((fn) => this.#db.transaction(fn, once), marks));
+    const isExact = (index: Index): boolean =>
+      isStillExact && indexes.some((each) => each.name === index.name && each.isSparse === index.isSparse);
+    const open = space.indexes.filter((index) => !isExact(index));
     const comparisons = open.map((index) => new IndexComparison(job, index));
     await this.#rewrite(begun, comparisons);
     const progress: Progress = { ...begun, phase: 'cleaning', after: null, rows: this.counts.rows };
     await this.#advance(progress);
     await repairIndexes(job, comparisons, (selectors, options) => this.#pages(selectors, () => progress, options));
-    const { version, indexes } = await readRecord(this.#router, space.name, this.#options.calls);
-    if (version !== this.#version) throw new Overtaken();
-    await this.#advance({ ...progress, phase: 'dropping', after: null }, async (tx) => {
-      const states = await statesIn(tx, space.name);
-      for (const index of this.#indexes)
-        tx.set(index.stateKey, builtState({ space, index }, states.get(index.name), indexes));
-    });
+    await this.#advance({ ...progress, phase: 'dropping', after: null }, (tx) => markExact(tx, space, states));
   }
 
   /** The comparisons need all rows, so a process that resumes reads those again that are finished. */
@@ -314,14 +315,12 @@ export class Migration {
 
   async #drop(begun: Progress): Promise<void> {
     await publishStates(this.#db, this.#space, this.#options.calls);
-    const { transaction, stepRowsMax, stepsAtOnce, afterStep } = this.#job('dropping');
-    const remove = (entries: readonly StoredRow[]): Promise<void> =>
-      transaction(async (tx) => entries.forEach(({ key }) => tx.delete(decodeParts(key))));
+    const job = this.#job('dropping');
     let progress = begun;
     this.counts.rows = begun.rows;
     const selectors = entriesOfIndexes(this.#space, begun.dropped);
     for await (const { rows } of this.#pages(selectors, () => progress, { after: keyAfter(begun), keysOnly: true })) {
-      await inParallel(inSlices(rows, stepRowsMax), stepsAtOnce, (some) => inHalves(some, remove).then(afterStep));
+      await dropEntries(job, rows);
       progress = behind(begun, rows);
     }
     await this.#advance({ ...progress, phase: 'done', after: null }, async (tx) => {
@@ -333,7 +332,7 @@ export class Migration {
     const ended = (current: SpaceRecord): SpaceRecord | undefined =>
       current.version === this.#version && current.migration !== null ? finished(current) : undefined;
     await changeRecord(this.#router, this.#space.name, ended, this.#options.calls);
-    await this.#commit(this.#version, async (tx) => {
+    await this.#commit(async (tx) => {
       const stored = await tx.entry(this.#key);
       if (stored?.version === this.#stored?.version) tx.delete(this.#key);
     });
@@ -367,9 +366,9 @@ export class Migration {
   /** @throws (rejects with) Overtaken. */
   async #advance(progress: Progress, also?: Step<void>): Promise<void> {
     let version = 0;
-    await this.#commit(this.#version, async (tx) => {
+    await this.#commit(async (tx) => {
       await this.#requireUnchanged(tx);
-      tx.set(this.#key, { ...progress, inForceAt: null });
+      tx.set(this.#key, progress);
       tx.attempt().afterOutcome(
         (outcome) => void (version = outcome.kind === 'committed' ? (outcome.version ?? 0) : 0),
       );
@@ -420,24 +419,25 @@ export class Migration {
     return [...new Set([...(this.#progress?.dropFields ?? []), ...this.#options.dropFields])];
   }
 
-  #job(phase: MigrateProgress['phase']): Job {
+  #job(phase: MigrateProgress['phase'], space = this.#space): Job {
     const { counts } = this;
     const { calls, onProgress } = this.#options;
     return {
       db: this.#db,
-      space: this.#space,
+      space,
       calls,
       writes: true,
       stepRowsMax: 250,
       stepsAtOnce: 6,
-      plan: (row) => entriesPlan(this.#space, row),
-      transaction: (step) => this.#commit(this.#version, step),
+      plan: (row) => entriesPlan(space, row),
+      transaction: (step) => this.#commit(step),
       counts,
       afterStep: () => onProgress({ phase, rows: counts.rows, rewritten: counts.rewritten }),
     };
   }
 
-  async #commit<R>(claimed: number, step: Step<R>): Promise<R> {
+  async #commit<R>(step: Step<R>): Promise<R> {
+    const claimed = this.#claim;
     const { name } = this.#space;
     const { calls } = this.#options;
     const work: Step<R> = async (tx) => {
@@ -450,7 +450,7 @@ export class Migration {
       return result;
     } catch (error) {
       const isRefused = error instanceof DtpError && error.details['reason'] === 'claim';
-      throw isRefused && (await readRecord(this.#router, name, calls)).version !== claimed ? new Overtaken() : error;
+      throw isRefused && claimFor(await readRecord(this.#router, name, calls)) !== claimed ? new Overtaken() : error;
     }
   }
 
@@ -478,14 +478,15 @@ export class Migration {
       built,
       dropped,
       dropFields,
-      empty: built.filter((name) => !states.has(name) || isClosedState(states.get(name))),
-      inForceAt: null,
+      empty: built.filter((name) => (states.get(name)?.kind ?? 'closed') === 'closed'),
     };
   }
 
   #unserved(states: States): string[] {
     const space = this.#space;
-    return this.#indexes.filter((index) => !serves(states.get(index.name), { space, index })).map(({ name }) => name);
+    return ownIndexesOf(space)
+      .filter((index) => !serves(states.get(index.name) ?? absent, { space, index }))
+      .map(({ name }) => name);
   }
 
   #lacking({ indexes }: SpaceRecord): string[] {

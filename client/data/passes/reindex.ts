@@ -1,32 +1,43 @@
 /** Builds, verifies and repairs the indexes of a space. */
 import { pause } from '../../connection/retry.ts';
-import type { Router } from '../../connection/routing.ts';
-import { claimsOf } from '../spaces/claims.ts';
-import type { SpaceRecord } from '../../formats/space-record.ts';
+import {
+  claimFor,
+  indexesAbsentParts,
+  isMigrating,
+  noSpaceRecord,
+  type SpaceRecord,
+} from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import { asking } from '../../ranges/page-call.ts';
-import { readMany } from '../../ranges/read-many.ts';
-import type { Version } from '../../wire/messages/transaction.ts';
-import { withFixedExpiry } from '../../wire/values/expiry.ts';
-import { builtState, droppingState, isClosedState, type DefinedIndex } from '../indexes/states.ts';
-import { stateKeyOf } from '../../keys/indexes.ts';
 import type { KeyPart } from '../../keys/keys.ts';
-import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
+import { schemaVersionFor, spaceOf, withSparseIndexes, type SpaceDefinition } from '../../keys/space.ts';
 import { flagOf, invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
 import { reportingProgress } from '../../partial-work.ts';
-import { notBuilt, trustWaitMs } from '../indexes/trust.ts';
-import { forgetPlainWrites, forgetUse, noteUse } from '../indexes/warnings.ts';
 import { present } from '../../ranges/instant.ts';
-import { marksOf } from '../../ranges/marks.ts';
-import { entriesOfIndex, entriesOfIndexes, rowsOfSpace, scan } from '../spaces/scan.ts';
 import { routerOf } from '../../router-of.ts';
-import { requireCompatible } from '../schemas/compatibility.ts';
-import { readRecord } from '../spaces/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
+import {
+  absent,
+  builtWithoutVersion,
+  isBuiltWithoutVersion,
+  isConfirmed,
+  readStates,
+  setState,
+  stateIn,
+  type States,
+} from '../indexes/states.ts';
+import { notBuilt, trustWaitMs } from '../indexes/trust.ts';
+import { admit } from '../schemas/admission.ts';
+import { requireCompatible, withAbsentParts } from '../schemas/compatibility.ts';
 import { publishStates } from '../schemas/tenant-records.ts';
-import { entriesPlan, removeStale, repairRows, staleAmong, type Job } from './repair.ts';
+import { underClaim } from '../spaces/claims.ts';
+import { changeRecord, recordIfAny } from '../spaces/records.ts';
+import { contentOfSpace, entriesOfIndexes, rowsOfSpace, scan } from '../spaces/scan.ts';
+import { atLevel } from './check-rows.ts';
+import { markExact } from './index-changes.ts';
+import { dropEntries, entriesPlan, removeStale, repairRows, staleAmong, type Job } from './repair.ts';
+import { entriesIfKnown } from './row-plans.ts';
 
 export interface Reindexed {
   /** The rows that were checked. */
@@ -66,7 +77,7 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
   if (defined === undefined) throw invalid('space', 'a space', given);
   refuseUnknown(options, optionNames, 'the options of reindex');
   const { dryRun, drop = [], onProgress, ...calls } = options;
-  const writes = !flagOf('dryRun', dryRun);
+  flagOf('dryRun', dryRun);
   if (onProgress !== undefined && typeof onProgress !== 'function')
     throw invalid('onProgress', 'a function', onProgress);
   const space = (await defined.current?.(calls)) ?? defined;
@@ -74,140 +85,161 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
     typeof name === 'string' && space.indexes.every((index) => index.name !== name);
   if (!Array.isArray(drop) || !drop.every(isDroppable))
     throw invalid('drop', 'names of indexes that the space no longer has', drop);
+  return repair(db, space, options);
+}
 
+/** `reindex`, after its arguments were checked. */
+export async function repair(db: Handle, given: SpaceDefinition, options: ReindexOptions): Promise<Reindexed> {
+  const { dryRun = false, drop = [], onProgress, ...calls } = options;
   const router = routerOf(db);
-  const record = writes ? await recordToRepair(router, space, drop, calls) : undefined;
-  const claim = record?.version;
-  const counts = { rows: 0, rewritten: 0, added: 0, removed: 0 };
+  const record = await recordToRepair(db, given, options);
+  const space = indexesAbsentParts(record) ? given : dryRun ? atLevel(given, router.level) : withSparseIndexes(given);
+  const job: Job = { ...jobOf(db, space, record, calls), writes: !dryRun, afterStep: () => onProgress?.(reindexed()) };
+  const { counts } = job;
   const reindexed = (): Reindexed => ({ rows: counts.rows, added: counts.added, removed: counts.removed });
-  const job: Job = {
-    db,
-    space,
-    calls,
-    writes,
-    stepRowsMax: 100,
-    stepsAtOnce: 1,
-    plan: (row) => entriesPlan(space, row),
-    transaction: (step) =>
-      db.transaction((tx) => {
-        if (claim !== undefined) claimsOf(tx.footprint).addExplicit(space.name, claim);
-        return step(tx);
-      }, calls),
-    counts,
-    afterStep: () => onProgress?.(reindexed()),
+  let hasChangedState = false;
+  const changeStates = async (change: (tx: Transaction) => Promise<void>): Promise<void> => {
+    await job.transaction(change);
+    hasChangedState = true;
   };
 
-  let hasChangedState = false;
   const steps = async (): Promise<Reindexed> => {
-    const dropped = drop as readonly string[];
-    // Readers may still trust these indexes. Their states stay closed until that ends, so that a writer with a version waits too.
-    let mayBeTrusted = false;
-    for (const name of writes ? dropped : []) {
-      if (await closeIndex(db, space.name, name, calls)) mayBeTrusted = true;
-      forgetUse(router, space.name, name);
-      hasChangedState = true;
-    }
-    if (mayBeTrusted) await pause(router.environment, trustWaitMs);
-    // Without the signal, because a state that is left behind makes those writers wait.
-    for (const name of writes ? dropped : [])
-      await db.delete(stateKeyOf(space.name, name), { timeoutMs: calls.timeoutMs });
-    for (const name of dropped) {
-      const entries = entriesOfIndex(space.name, name);
-      const { removed } = counts;
-      const count = (deleted: number): void => void (counts.removed = removed + deleted);
-      count(await db.deleteAll(entries, { ...calls, dryRun, onProgress: count }));
-    }
+    if (!dryRun && drop.length > 0) await closeDropped(job, record, drop, changeStates);
+    for await (const { rows } of scan(router, entriesOfIndexes(space, drop), calls, { keysOnly: true }))
+      await dropEntries(job, rows);
     if (space.indexes.length === 0) return reindexed();
+    const states: States = dryRun ? new Map() : await readStates(db, space.name, calls);
     // If `unique` has changed, the entries of the former kind are about to be removed.
-    for (const index of writes && claim === undefined ? space.indexes : []) {
-      if ((await db.get(index.stateKey, calls)) !== !index.isUnique) continue;
-      await db.delete(index.stateKey, calls);
-      hasChangedState = true;
+    for (const { name, isUnique } of space.indexes) {
+      const state = states.get(name) ?? absent;
+      if (isBuiltWithoutVersion(state) && state.description.unique !== isUnique)
+        await changeStates(async (tx) => setState(tx, space.name, name, absent));
     }
-    if (writes) forgetPlainWrites(router, space.name);
-    const marks = writes && claim === undefined ? await marksOf(router, rowsOfSpace(space), calls) : undefined;
     for await (const page of scan(router, rowsOfSpace(space), calls)) await repairRows(job, page);
     if (counts.rows === 0) job.afterStep();
     for (const index of space.indexes) {
       for await (const page of scan(router, entriesOfIndexes(space, [index.name]), calls))
         await removeStale(job, await staleAmong(job, page, (row) => job.plan(row).entries));
-      if (!writes) continue;
-      await job.transaction((tx) => markBuilt(tx, { space, index }, record));
+      if (dryRun) continue;
+      await changeStates(async (tx) => {
+        const state = await stateIn(tx, space.name, index.name);
+        // A migration is about to put a version into force that does not maintain these entries.
+        if (state.kind === 'closed' && state.closedBy > record.version)
+          throw notBuilt({ space, index }, state, present);
+        if (record.version > 0 && !index.isOfTable) await markExact(tx, { ...space, indexes: [index] }, states);
+        else setState(tx, space.name, index.name, builtWithoutVersion(index.isUnique));
+      });
       await publishStates(db, space, calls);
-      hasChangedState = true;
-      forgetUse(router, space.name, index.name);
-      noteUse(router, index);
     }
-    if (marks !== undefined) await repairLateWrites(job, Math.min(...marks.map(({ at }) => at)));
     return reindexed();
   };
   return reportingProgress(steps, () => ({
-    hasChanged: writes && (hasChangedState || counts.added + counts.removed > 0),
+    hasChanged: !dryRun && (hasChangedState || counts.added + counts.removed > 0),
     summary: `reindex checked ${counts.rows} rows, added ${counts.added} entries and removed ${counts.removed}`,
     counts: { ...reindexed() },
   }));
 }
 
-/** Resolves to whether readers may still trust the index. */
-async function closeIndex(db: Handle, space: string, name: string, calls: OperationOptions): Promise<boolean> {
-  const key = stateKeyOf(space, name);
-  // A released client may have deleted the state a moment ago.
-  if ((await db.get(key, calls)) === undefined)
-    return (await db.list(entriesOfIndex(space, name), { ...calls, limit: 1 }).toArray()).length > 0;
-  await db.set(key, droppingState, calls);
-  return true;
+function jobOf(db: Handle, space: SpaceDefinition, record: SpaceRecord, calls: OperationOptions): Job {
+  return {
+    db,
+    space,
+    calls,
+    writes: true,
+    stepRowsMax: 100,
+    stepsAtOnce: 1,
+    plan: (row) => entriesPlan(space, row),
+    transaction: (step) => underClaim(db, { name: space.name, claim: claimFor(record) }, step, calls),
+    counts: { rows: 0, rewritten: 0, added: 0, removed: 0 },
+    afterStep: () => {},
+  };
 }
 
-async function markBuilt(tx: Transaction, defined: DefinedIndex, record?: SpaceRecord): Promise<void> {
-  const state = await tx.get(defined.index.stateKey);
-  // A migration is about to put a version into force that does not maintain these entries.
-  if (isClosedState(state)) throw notBuilt(defined, state, present);
-  tx.set(defined.index.stateKey, builtState(defined, state, record?.indexes ?? []));
+/** Readers may still trust these indexes. Their states say so until that ends, so that a writer with a version waits too. */
+async function closeDropped(
+  { db, space, calls }: Job,
+  record: SpaceRecord,
+  names: readonly string[],
+  changeStates: (change: (tx: Transaction) => Promise<void>) => Promise<void>,
+): Promise<void> {
+  const router = routerOf(db);
+  const states = await readStates(db, space.name, calls);
+  const stored = names.filter((name) => states.has(name));
+  if (stored.length > 0)
+    await changeStates(async (tx) => stored.forEach((name) => setState(tx, space.name, name, { kind: 'dropping' })));
+  // Another client may have deleted a state a moment ago.
+  if (stored.length > 0 || (await contentOfSpace(router, entriesOfIndexes(space, names), present, calls)) !== 'empty')
+    await pause(router.environment, trustWaitMs);
+  const remove = (tx: Transaction): void => stored.forEach((name) => setState(tx, space.name, name, absent));
+  // Without the signal, because a state that is left behind makes those writers wait.
+  await underClaim(db, { name: space.name, claim: claimFor(record) }, remove, { timeoutMs: calls.timeoutMs });
 }
 
-/** The indexes of a space with a version are changed only by `db.migrate`, so `reindex` only repairs those in force. */
-async function recordToRepair(
-  router: Router,
-  space: SpaceDefinition,
-  drop: readonly unknown[],
-  calls: OperationOptions,
-): Promise<SpaceRecord | undefined> {
-  if (space.versioning === undefined) return undefined;
-  const record = await readRecord(router, space.name, calls);
+/** Only `db.migrate` changes the indexes of a version. Like a write, this may put the first one into force. */
+async function recordToRepair(db: Handle, space: SpaceDefinition, options: ReindexOptions): Promise<SpaceRecord> {
+  const { dryRun, drop = [], timeoutMs, signal } = options;
+  const calls = { timeoutMs, signal };
+  if (space.versioning === undefined) return noSpaceRecord;
+  const { version } = space.versioning;
+  if (version === 1 && dryRun !== true) await admit(db, space);
+  const record = (await recordIfAny(routerOf(db), space.name, calls)) ?? noSpaceRecord;
+  if (dryRun === true) return record;
   requireCompatible(space, record);
-  if (record.version === space.versioning.version && record.migration === null && drop.length === 0) return record;
+  const isInForce = Math.max(record.version, 1) === version && !isMigrating(record);
+  if (isInForce && !record.indexes.some(({ name }) => drop.includes(name))) return raised(db, space, record, calls);
   const message =
-    `Space ${inspect(space.name)} has a version, so db.migrate(space) builds and drops its indexes. ` +
+    `Version ${version} of space ${inspect(space.name)} needs db.migrate(space), which builds and drops its indexes. ` +
     'After that has finished, reindex can repair them.';
   throw new DtpError('invalid-argument', message, { argument: 'space', space: space.name });
 }
 
+/** Resolves when all writers give rows their entries with absent parts, if the feature level allows that. */
+async function raised(
+  db: Handle,
+  space: SpaceDefinition,
+  record: SpaceRecord,
+  calls: OperationOptions,
+): Promise<SpaceRecord> {
+  const router = routerOf(db);
+  if ((withAbsentParts(space, record, router.level) ?? record).writerLevel === undefined) return record;
+  const change = (now: SpaceRecord): SpaceRecord | undefined =>
+    now.version === record.version ? withAbsentParts(space, now, router.level) : undefined;
+  const current = await changeRecord(router, space.name, change, calls);
+  requireCompatible(space, current);
+  return current;
+}
+
 /**
- * Other programs may write rows without entries while `reindex` scans the space. This pass adds the entries of those rows.
- * It scans the keys, because a build can take longer than the nodes keep history.
+ * Gives the rows that lack a later part of a value their entries, in the built indexes from before feature level 7. It leaves all other
+ * entries alone, and no row can make it fail. Resolves to the number of rows that it has read.
  */
-async function repairLateWrites(job: Job, since: Version): Promise<void> {
-  const router = routerOf(job.db);
-  const { space, calls } = job;
-  // The first pass has counted the rows.
-  const second: Job = { ...job, counts: { ...job.counts, added: 0 }, afterStep: () => {} };
-  for await (const page of scan(router, rowsOfSpace(space), calls, { keysOnly: true })) {
-    const keys = page.rows.filter(({ version }) => version > since).map(({ key }) => key);
-    if (keys.length === 0) continue;
-    const found = await readMany(router, asking(router, calls), keys, page.moment);
-    const rows = [...found].map(([key, { version, value }]) => ({
-      key,
-      version,
-      value: withFixedExpiry(value as Uint8Array, version),
-    }));
-    await repairRows(second, { rows, moment: page.moment });
-  }
-  if (second.counts.added === 0) return;
-  job.counts.added += second.counts.added;
-  job.afterStep();
-  router.environment.warn?.(
-    `A program has written rows of space ${inspect(space.name)} without its indexes during db.reindex. Those rows are indexed now. ` +
-      'If the program is still running, give it the definition with the indexes, and call db.reindex(space) again.',
-    'DTP_INDEX_BYPASSED',
-  );
+export async function addAbsentParts(db: Handle, given: SpaceDefinition, calls: OperationOptions): Promise<number> {
+  const router = routerOf(db);
+  const open = atLevel(given, router.level).indexes.filter((index) => index.mayHaveAbsentParts);
+  if (open.length === 0) return 0;
+  const states = await readStates(db, given.name, calls);
+  const indexes = open.filter(({ name }) => {
+    const state = states.get(name);
+    return state?.kind === 'built' && !state.hasAbsentParts;
+  });
+  if (indexes.length === 0) return 0;
+  const space = { ...given, indexes };
+  const record = await raised(db, given, { ...noSpaceRecord, version: schemaVersionFor(space).version }, calls);
+  const job: Job = {
+    ...jobOf(db, space, record, calls),
+    plan: (row) => {
+      const entries = [...(entriesIfKnown(space, row.key, row.value) ?? [])];
+      return { row, entries: new Map(entries.filter(([, { absentAt }]) => absentAt !== undefined)) };
+    },
+  };
+  for await (const page of scan(router, rowsOfSpace(space), calls)) await repairRows(job, page);
+  await job.transaction(async (tx) => {
+    for (const index of indexes) {
+      const state = await stateIn(tx, space.name, index.name);
+      if (isConfirmed(state, { space, index }))
+        setState(tx, space.name, index.name, { ...state, hasAbsentParts: true });
+    }
+  });
+  await publishStates(db, space, calls);
+  return job.counts.rows;
 }

@@ -14,7 +14,6 @@ import type { SpaceDefinition } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import { pause } from '../../connection/retry.ts';
 import type { OperationOptions } from '../../options.ts';
-import { warnOfFunction } from '../indexes/warnings.ts';
 import type { Moment } from '../../ranges/instant.ts';
 import { asking } from '../../ranges/page-call.ts';
 import type { Stored } from '../../ranges/point-read.ts';
@@ -92,7 +91,7 @@ export function* stepsOf<Plan extends RowPlan>(
   let step = { plans: [] as Plan[], keys: 0, bytes: 0 };
   for (const row of rows) {
     const plan = job.plan(row) as Plan;
-    warnOfPlan(routerOf(job.db), job.space, plan);
+    warnOfPlan(routerOf(job.db), plan);
     step.plans.push(plan);
     step.keys += 1 + plan.entries.size;
     step.bytes += row.value.length;
@@ -103,10 +102,9 @@ export function* stepsOf<Plan extends RowPlan>(
   if (step.plans.length > 0) yield step.plans;
 }
 
-function warnOfPlan(router: Router, space: SpaceDefinition, { oversized = [] }: RowPlan): void {
+function warnOfPlan(router: Router, { oversized = [] }: RowPlan): void {
   for (const { message } of oversized)
     router.environment.warn?.(`An item is left out of an index. ${message}`, 'DTP_ROW_NOT_INDEXED');
-  for (const index of space.indexes) warnOfFunction(router, index);
 }
 
 /** The plans that needed a write at that moment. */
@@ -153,8 +151,7 @@ function requireSameEntries(first: RowPlan, second: RowPlan): void {
   if (index === undefined) return;
   const key = decodeParts(first.row.key);
   const reason = `two reads give the ${index.label} different values, as with a generated default`;
-  const advice =
-    'Rewrite the rows first, so that the value is stored; db.migrate does that for a space with a version.';
+  const advice = 'Rewrite the rows first, so that the value is stored; db.migrate does that.';
   const details = { space: index.space, index: index.name, key, source: 'stored', path: [], advice };
   throw new DtpError('value-invalid', `Key ${inspect(key)}: ${reason}. ${advice}`, {
     ...details,
@@ -170,12 +167,12 @@ async function writeEntries(
 ): Promise<number> {
   const claims = new Claims();
   for (const { row, entries } of plans)
-    for (const each of entries) if (each[1].index.isUnique) claims.add(row.key, each);
+    for (const each of entries) if (each[1].isUnique === true) claims.add(row.key, each);
   let added = 0;
   const write = async (row: StoredRow, [encoded, entry]: [EncodedKey, IndexEntry]): Promise<void> => {
     const expected = entryValue(row.key, row.value);
     if (isInPlace(await tx.committedValue(entry.key), expected)) return;
-    if (entry.index.isUnique) await requireFree(tx, space, row.key, [encoded, entry]);
+    if (entry.isUnique === true) await requireFree(tx, space, row.key, [encoded, entry]);
     if (writes) tx.writeValue(entry.key, expected);
     added++;
   };
@@ -196,7 +193,7 @@ export async function addEntries(
       return value === null ? [] : [entriesPlan(space, { key: encodeKey(key), version: 0, value })];
     }),
   );
-  for (const plan of rows.flat()) warnOfPlan(routerOf(db), space, plan);
+  for (const plan of rows.flat()) warnOfPlan(routerOf(db), plan);
   return writeEntries(tx, { space, writes: true }, rows.flat());
 }
 
@@ -278,4 +275,15 @@ async function removeStep({ db, space }: Job, tx: Transaction, stale: readonly S
   const rows = [...inOtherForm].map((row) => decodeParts(row));
   await addEntries(db, tx, space, rows);
   return removed;
+}
+
+/** Deletes the entries of a dropped index, for one page of them. */
+export async function dropEntries(job: Job, entries: readonly StoredRow[]): Promise<void> {
+  await inParallel(inSlices(entries, job.stepRowsMax), job.stepsAtOnce, async (step) => {
+    await inHalves(step, async (some) => {
+      if (job.writes) await job.transaction(async (tx) => some.forEach(({ key }) => tx.delete(decodeParts(key))));
+      job.counts.removed += some.length;
+    });
+    job.afterStep();
+  });
 }

@@ -56,12 +56,12 @@ async function writeStep(
     const { row, rewritten } = plan;
     const key = decodeParts(row.key);
     if (presumes) tx.presumeVersion(key, row.version, rewritten === undefined ? row.value : undefined);
-    // The layers would maintain the indexes a second time, or warn that a plain key bypasses them.
+    // The layers would maintain the indexes a second time.
     if (rewritten !== undefined) tx.replaceChange(key, { kind: 'write', value: rewritten });
     for (const [encoded, entry] of newEntriesOf(job, plan)) {
       const write = (): void => tx.writeValue(entry.key, entryValue(row.key, row.value));
-      if (entry.index.isUnique) claims.add(row.key, [encoded, entry]);
-      if (!entry.index.isUnique || (presumes && tx.presumeAbsent(entry.key))) write();
+      if (entry.isUnique === true) claims.add(row.key, [encoded, entry]);
+      if (entry.isUnique !== true || (presumes && tx.presumeAbsent(entry.key))) write();
       else checks.push(() => requireFree(tx, job.space, row.key, [encoded, entry]).then(write));
     }
   }

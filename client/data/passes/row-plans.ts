@@ -2,7 +2,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { undeclaredFields } from '../../formats/declared-fields.ts';
 import { withSequenceMarkOf } from '../../formats/sequence-mark.ts';
-import { inspect } from '../../inspect.ts';
 import { expiringLike } from '../../keys/expiring.ts';
 import type { FieldPath } from '../../keys/field-paths.ts';
 import { without } from '../schemas/omitted-fields.ts';
@@ -10,11 +9,10 @@ import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import { inSpace, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { decodeOf, encodeFor, strippedFieldsOf } from '../../keys/stored.ts';
-import { entriesOfValue, storedEntriesOf, type Entries } from '../indexes/entries.ts';
+import { entriesMax, entriesOfValue, storedEntriesOf, tooManyEntries, type Entries } from '../indexes/entries.ts';
 import type { RowPlan } from './repair.ts';
 import type { StoredRow } from '../spaces/scan.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { limits } from '../../wire/limits.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import { withoutExpiry } from '../../wire/values/expiry.ts';
 import { areCompatible, schemaVersionOf, withSchemaVersion } from '../../wire/values/schema-version.ts';
@@ -55,11 +53,7 @@ export function planOf(space: SpaceDefinition, row: StoredRow, isRemoved: (path:
   // The schema and the encoding can still change what a function has returned.
   const value = rewritten === undefined || space.indexes.length === 0 ? read : decodeOf(key, rewritten);
   const entries = entriesOfValue(row.key, value, space.indexes, oversized);
-  const keys = 1 + entries.size;
-  if (keys > limits.transactionKeysMax) {
-    const message = `Key ${inspect(key)}: the row has ${entries.size} index entries, which do not fit into one transaction.`;
-    throw new DtpError('transaction-too-large', message, { key, actual: keys, allowed: limits.transactionKeysMax });
-  }
+  if (entries.size > entriesMax) throw tooManyEntries(row.key, entries);
   const stripped =
     !changes || validator === undefined
       ? []

@@ -7,7 +7,8 @@ import { spaceOfTable } from '../tables/rows.ts';
 import type { OperationOptions } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
-import { hasIndex, readStates } from './index-changes.ts';
+import { isBuiltWithoutVersion, readStates } from '../indexes/states.ts';
+import { hasIndex } from './index-changes.ts';
 
 export interface Target {
   /** With the indexes of the table. */
@@ -25,7 +26,10 @@ export async function targetOf(db: Handle, space: SpaceDefinition, calls: Operat
   } catch (cause) {
     if (!(cause instanceof DtpError) || cause.code !== 'not-allowed') throw cause;
     const states = await readStates(db, space.name, calls);
-    const [name] = [...states].find(([each, state]) => state === false && !hasIndex(space, each)) ?? [];
+    const [name] =
+      [...states].find(
+        ([each, state]) => isBuiltWithoutVersion(state) && !state.description.unique && !hasIndex(space, each),
+      ) ?? [];
     if (name === undefined) return { space, tableVersion: undefined };
     const message =
       `The migration would drop the index ${inspect(name)} of space ${inspect(space.name)}, which may belong to a table of the gateway. ` +

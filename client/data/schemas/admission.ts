@@ -1,29 +1,112 @@
 /** A program with an outdated schema must not write. This compares its definition with the space's record, once per schema version. */
+import { perRouter } from '../../connection/per-router.ts';
+import { pause } from '../../connection/retry.ts';
 import type { Router } from '../../connection/routing.ts';
-import { writerOf } from './handle-state.ts';
 import { hashOfFields, noFields, undescribed } from '../../formats/declared-fields.ts';
-import { spaceRecordBytesMax, type SpaceRecord } from '../../formats/space-record.ts';
+import {
+  claimFor,
+  indexesAbsentParts,
+  isMigrating,
+  noSpaceRecord,
+  spaceRecordBytesMax,
+  type SpaceRecord,
+} from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import { fieldsTextOf } from './omitted-fields.ts';
-import { schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
-import { requireCoverage } from '../indexes/trust.ts';
-import { present } from '../../ranges/instant.ts';
+import type { Index } from '../../keys/indexes.ts';
+import { schemaVersionFor, withSparseIndexes, type SpaceDefinition } from '../../keys/space.ts';
 import { routerOf } from '../../router-of.ts';
-import { indexesInForce, indexesToSample, outdated, requireCompatible, requireKept } from './compatibility.ts';
-import { knownRecord, readRecord, recordFor } from '../spaces/records.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
-import { indexesToMaintain } from '../indexes/built-indexes.ts';
-import { isRecorded, recordIfEmpty } from './first-record.ts';
-import type { Admission } from './writer.ts';
+import { differenceOf, isBuiltWithoutVersion, peekStates, wasBuilt } from '../indexes/states.ts';
+import { trustWaitMs } from '../indexes/trust.ts';
+import { knownRecord, meansNoRecord, recordFor } from '../spaces/records.ts';
+import { indexesOfRecord, requireCompatible, requireKept } from './compatibility.ts';
+import { addTraits, isRecorded, lacksTraits, markIfEmpty, recordFirstVersion } from './first-record.ts';
+import { fieldsTextOf } from './omitted-fields.ts';
+
+/** The terms on which a versioned definition writes. */
+export interface Admission {
+  /** The version in force, or 0. */
+  readonly version: number;
+  readonly claim: number;
+  /**
+   * What its schema declares, or only the hash of that if the schema in force declares the same. Undefined if the definition states no
+   * version and none is in force. Its commits then have no claim.
+   */
+  readonly fields: string | number | undefined;
+  readonly keepsFields: boolean;
+  /** Those that it maintains. The new indexes of a version begin when it is put into force. */
+  readonly indexes: readonly Index[];
+  /** Those that the version in force may compute in another way, so that only `keepsIndexes` says that the values are the same. */
+  readonly assumed: readonly Index[];
+  /** The unique indexes that are not known to be built. */
+  readonly unbuilt: Set<Index>;
+}
+
+interface AdmissionState {
+  admission?: Admission | undefined;
+  admitting?: Promise<Admission> | undefined;
+  /** The handle's, when it was admitted. */
+  level?: number;
+  disconnections?: number;
+}
+
+/** A handle's state for its writes to one space. */
+export class SpaceWriter {
+  /** A node has refused this version a write over a newer row. Up to it, transactions read the rows that they replace. */
+  outdatedVersion = 0;
+  /** The same for a row with an undeclared field. That ends by itself, because a migration may have dropped the field. */
+  readsRowsUntilMs = -Infinity;
+  /** When the handle last asked whether a migration has ended. */
+  askedAtMs = -Infinity;
+  hasAddedTraits = false;
+  readonly #admissions = new WeakMap<SpaceDefinition, AdmissionState>();
+
+  admissionOf(space: SpaceDefinition): AdmissionState {
+    let state = this.#admissions.get(space);
+    if (state === undefined) this.#admissions.set(space, (state = {}));
+    return state;
+  }
+}
 
 const retryMs = 100;
+const askEveryMs = 1_000;
+const addTraitsMs = 1_000;
+/** Bounds memory use if an application derives space names from its data. Forgetting costs only requests. */
+const spacesMax = 10_000;
+
+/** By name, because a program may define a space again for each call. */
+const writersOf = perRouter(() => new Map<string, SpaceWriter>());
+
+export function writerOf(router: Router, { name }: SpaceDefinition): SpaceWriter {
+  const writers = writersOf(router);
+  let writer = writers.get(name);
+  if (writer !== undefined) return writer;
+  if (writers.size === spacesMax) writers.clear();
+  writers.set(name, (writer = new SpaceWriter()));
+  return writer;
+}
 
 /** Undefined while `admit` is under way, so that the writes that wait for it stay in order. */
 export function knownAdmission(router: Router, space: SpaceDefinition): Admission | undefined {
-  const { admission, admitting } = writerOf(router, space).admissionOf(space);
+  const { admission, admitting, level, disconnections } = writerOf(router, space).admissionOf(space);
+  if (admitting !== undefined || level !== router.level || disconnections !== router.disconnections) return undefined;
   const record = knownRecord(router, space.name);
-  return admitting === undefined && record !== undefined && admission?.claim === record.version ? admission : undefined;
+  return record === undefined || claimFor(record) === admission?.claim ? admission : undefined;
+}
+
+/** Whether every row is known to have exactly its entries under the definition's version. */
+export function isExact(router: Router, space: SpaceDefinition, { version }: Admission): boolean {
+  if (version !== schemaVersionFor(space).version) return false;
+  const record = knownRecord(router, space.name);
+  if (record?.version === version && record.migration === null) return true;
+  // No commit is refused when a migration ends, so the handle has to ask.
+  const writer = writerOf(router, space);
+  if (router.nowMs() >= writer.askedAtMs + askEveryMs) {
+    writer.askedAtMs = router.nowMs();
+    recordFor(router, space).catch(() => {});
+  }
+  return false;
 }
 
 /**
@@ -36,7 +119,7 @@ export function admit(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?
   if (known !== undefined && known.claim !== refusedClaim) return Promise.resolve(known);
   const state = writerOf(router, space).admissionOf(space);
   if (state.admitting !== undefined) return state.admitting;
-  const admitting = decide(db, space, refusedClaim).catch((error: unknown) => {
+  const admitting = decide(db, space, state, refusedClaim).catch((error: unknown) => {
     throw beforeWrite(space, error);
   });
   const end = (admission?: Admission): void => void Object.assign(state, { admission, admitting: undefined });
@@ -57,61 +140,80 @@ export async function admitAgain(
   return admit(db, space).catch((error: unknown) => admitAgain(db, space, error, deadlineAtMs));
 }
 
-async function decide(db: Handle<unknown>, space: SpaceDefinition, refusedClaim?: number): Promise<Admission> {
+async function decide(
+  db: Handle<unknown>,
+  space: SpaceDefinition,
+  state: AdmissionState,
+  refusedClaim?: number,
+): Promise<Admission> {
   const router = routerOf(db);
+  const { version } = schemaVersionFor(space);
+  const isImplicit = space.versioning?.isImplicit === true && space.tenant === undefined;
   const known = knownRecord(router, space.name);
   // Any other known record could be out of date in a way that no node notices, such as one that refuses this definition.
   const isUsable =
-    known?.version === schemaVersionFor(space).version && known.migration === null && known.version !== refusedClaim;
-  let record = isUsable ? known : await recordFor(router, space);
-  if (!isRecorded(record)) record = await recordIfEmpty(db, space, record);
-  const { version } = schemaVersionFor(space);
+    (known?.version === version || (known?.version === 0 && isImplicit)) &&
+    !isMigrating(known) &&
+    claimFor(known) !== refusedClaim;
+  let record: SpaceRecord;
+  try {
+    record = isUsable ? known : await recordFor(router, space);
+    Object.assign(state, { level: router.level, disconnections: router.disconnections });
+    if (!isRecorded(record)) record = await recordFirstVersion(db, space, record);
+  } catch (error) {
+    if (!isImplicit || !meansNoRecord(error)) throw error;
+    Object.assign(state, { level: router.level, disconnections: router.disconnections });
+    record = noSpaceRecord;
+  }
   requireCompatible(space, record);
+  const inForce = indexesOfRecord(record);
+  requireKept(space, inForce);
   if (record.version === 0) {
-    const refusal = await refusalByBuiltIndexes(router, space);
-    // A migration that has begun meanwhile may be rebuilding the index.
-    if (refusal !== undefined && (await readRecord(router, space.name)).version > 0) return decide(db, space);
-    if (refusal !== undefined) throw refusal;
-  } else if (record.version < version) requireKept(space, record.indexes, record.version);
+    if (!isImplicit) await requireBuiltKept(router, space);
+    if (version === 1) await markIfEmpty(db, space, record);
+  } else if (record.version === version && lacksTraits(record)) await tryToAddTraits(db, space, record);
+  const { indexes } = indexesAbsentParts(record) ? space : withSparseIndexes(space);
+  const isAssumed = (index: Index): boolean => {
+    const old = inForce.get(index.name);
+    return old !== undefined && record.version < version && differenceOf(old.description, index) !== undefined;
+  };
   return {
-    claim: record.version,
-    fields: statedFields(fieldsTextOf(space), record),
-    indexes: record.version === 0 ? space.indexes : indexesInForce(space, record),
-    checksEntries: record.version > 0 && record.version < version && record.migration === null,
-    sampled: indexesToSample(space, record),
+    version: record.version,
+    claim: claimFor(record),
+    fields: isImplicit && record.version === 0 ? undefined : statedFields(fieldsTextOf(space), record),
+    keepsFields: fieldsTextOf(space) !== noFields,
+    indexes: indexes.filter((index) => record.version === 0 || index.isOfTable || inForce.has(index.name)),
+    assumed: indexes.filter(isAssumed),
+    unbuilt: new Set(
+      indexes.filter(({ isUnique, name }) => isUnique && (record.migration !== null || !inForce.has(name))),
+    ),
   };
 }
 
+/** Indexes that were built without a version count as those of version 1. */
+async function requireBuiltKept(router: Router, space: SpaceDefinition): Promise<void> {
+  const states = [...(await peekStates(router, space.name))];
+  requireKept(space, new Map(states.flatMap(([name, state]) => (isBuiltWithoutVersion(state) ? [[name, state]] : []))));
+  // Readers may still trust an index that has just been closed, so a writer waits before it stops maintaining one.
+  if (states.some(([, state]) => wasBuilt(state))) await pause(router.environment, trustWaitMs);
+}
+
+/** The write does not need them. Without them, a later version counts each default as new. */
+async function tryToAddTraits(db: Handle<unknown>, space: SpaceDefinition, record: SpaceRecord): Promise<void> {
+  const writer = writerOf(routerOf(db), space);
+  if (writer.hasAddedTraits) return;
+  writer.hasAddedTraits = true;
+  await addTraits(db, space, record, addTraitsMs).catch((error: unknown) => {
+    if (!(error instanceof DtpError)) throw error;
+  });
+}
+
 /** Every release that adds a field without a higher version has other fields, and the record lacks room for the text of them all. */
-function statedFields(text: string, record: SpaceRecord): Admission['fields'] {
+function statedFields(text: string, record: SpaceRecord): string | number {
   const { fields = noFields, otherFields = [] } = record;
   if (text === fields) return hashOfFields(text);
   const fits = Buffer.byteLength([fields, ...otherFields, text].join('')) <= spaceRecordBytesMax / 2;
   return fits || otherFields.includes(text) ? text : undescribed(text);
-}
-
-/** Indexes that were built without a version count as those of version 1. Their fields are not recorded, so the rows are compared. */
-async function refusalByBuiltIndexes(router: Router, space: SpaceDefinition): Promise<DtpError | undefined> {
-  const fieldsOf = (name: string): string | undefined => space.indexes.find((index) => index.name === name)?.fields;
-  const maintained = await indexesToMaintain(router, space.name);
-  const built = maintained.map((index) => ({ ...index, fields: fieldsOf(index.name) }));
-  requireKept(space, built, 1);
-  if (schemaVersionFor(space).version === 1) return undefined;
-  const indexes = space.indexes.filter((index) => built.some(({ name }) => name === index.name));
-  try {
-    await Promise.all(indexes.map((index) => requireCoverage(router, { space, index }, index.isUnique, present)));
-    return undefined;
-  } catch (error) {
-    if (!(error instanceof DtpError) || error.code !== 'index-not-built') throw error;
-    const { index, key, advice } = error.details;
-    if (key === undefined)
-      return outdated(space, `not all rows can be compared with the built index ${inspect(index)}`, advice as string, {
-        inForce: 1,
-        index,
-      });
-    const problem = `the built index ${inspect(index)} has other values for the row ${inspect(key)}`;
-    return outdated(space, problem, 'Run db.migrate(space) first.', { inForce: 1, index, key });
-  }
 }
 
 /** For an error of the work that precedes a write. The write itself was not sent, so its outcome is not in doubt. */

@@ -1,7 +1,12 @@
 /** Compares a versioned definition with the record of its space, and makes the record that puts it into force. */
-import type { FormerIdentity, MigrationProgress, RecordedIndex, SpaceRecord } from '../../formats/space-record.ts';
+import {
+  levelOfDefaultVersions,
+  type MigrationProgress,
+  type RecordedIndex,
+  type SpaceRecord,
+} from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import { haveOtherFields, haveSameFields } from '../indexes/states.ts';
+import { changeOf, describe, type DescribedIndex } from '../indexes/states.ts';
 import type { Index } from '../../keys/indexes.ts';
 import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { DtpError } from '../../wire/errors.ts';
@@ -12,11 +17,10 @@ interface History {
   readonly functions: readonly number[];
   /** The version of the last migration that has finished. No row needs an earlier function, unless it comes from a backup. */
   readonly oldestRow: number;
-  /** Only clients of 0.6.0 write it: the builds of a program whose version is not in force yet, by the name of the index. */
-  readonly deployed?: { readonly version: number; readonly builds: readonly (readonly [string, string])[] };
 }
 
-export type IndexInForce = Omit<RecordedIndex, keyof FormerIdentity>;
+/** By name. */
+export type DescribedIndexes = ReadonlyMap<string, DescribedIndex>;
 
 function historyOf({ details }: SpaceRecord): History {
   return { functions: [], oldestRow: 1, ...(details as Partial<History> | null) };
@@ -26,62 +30,48 @@ function historyOf({ details }: SpaceRecord): History {
 export const oldestRowOf = (record: SpaceRecord): number => historyOf(record).oldestRow;
 
 /** The gateway manages the indexes of a table itself. */
-function ownIndexesOf({ indexes }: SpaceDefinition): IndexInForce[] {
-  return indexes
-    .filter(({ isOfTable }) => !isOfTable)
-    .map(({ name, isUnique, isGlobal, fields }) => ({
-      name,
-      unique: isUnique,
-      ...(isGlobal && { global: true }),
-      ...(fields !== undefined && { fields }),
-    }));
+export const ownIndexesOf = ({ indexes }: SpaceDefinition): Index[] => indexes.filter(({ isOfTable }) => !isOfTable);
+
+export const recorded = (index: Index): RecordedIndex => ({ name: index.name, ...describe(index), fingerprint: '' });
+
+export const indexesOfRecord = ({ indexes, version }: SpaceRecord): DescribedIndexes =>
+  new Map(
+    indexes.map(({ name, fingerprint: _, ...description }) => [name, { description, version, isVersioned: true }]),
+  );
+
+/** The record with which all writers give rows their entries with absent parts. Undefined if it needs no change, or cannot have it. */
+export function withAbsentParts(space: SpaceDefinition, record: SpaceRecord, level: number): SpaceRecord | undefined {
+  if (level < levelOfDefaultVersions || record.version === 0 || record.writerLevel !== undefined) return undefined;
+  const isNeeded = space.indexes.some((index) => index.mayHaveAbsentParts);
+  return isNeeded ? { ...record, writerLevel: levelOfDefaultVersions } : undefined;
 }
 
-/** A client of 0.6.0 needs the fingerprint. Unless `builds` has its build, it also compares all rows once. */
-function formerIdentityOf(space: SpaceDefinition, name: string, record: SpaceRecord, isKept: boolean): FormerIdentity {
-  const index = space.indexes.find((each) => each.name === name) as Index;
-  const old = isKept ? record.indexes.find((each) => each.name === name) : undefined;
-  const fingerprint = (index.fields === undefined ? undefined : old?.fingerprint) ?? index.fingerprint;
-  const { source = {}, builds = [], same = [] } = old?.fingerprint === fingerprint ? old : {};
-  const { deployed } = historyOf(record);
-  const running = deployed?.version === schemaVersionFor(space).version ? deployed.builds : [];
-  return {
-    fingerprint,
-    source,
-    same,
-    builds: [...builds, ...running.flatMap(([of, build]) => (of === name ? build : []))],
-  };
-}
-
-/** The record that puts the definition's version into force. */
+/** The record that puts the definition's version into force. `level` is the cluster's feature level. */
 export function inForce(
   space: SpaceDefinition,
   current: SpaceRecord,
   migration: MigrationProgress,
-  rebuilt: readonly string[] = [],
+  level: number,
 ): SpaceRecord {
   requireOwnName(space, current);
   const { functions, oldestRow } = historyOf(current);
   const all = [...new Set([...functions, ...(space.versioning?.functions ?? [])])].sort((a, b) => a - b);
   const details: History = { functions: all, oldestRow };
   const { version } = schemaVersionFor(space);
-  const indexes = ownIndexesOf(space).map((index) => ({
-    ...index,
-    ...formerIdentityOf(space, index.name, current, !rebuilt.includes(index.name)),
-  }));
   const declared = space.validator?.declared;
   const record = {
     ...current,
     fields: declared?.isComplete === true && declared.shape.length > 0 ? declared.text : undefined,
     otherFields: undefined,
     version,
-    indexes,
+    indexes: ownIndexesOf(space).map(recorded),
     turn: undefined,
     migration,
     details,
     ...(space.tenant && { isOfTenant: true }),
+    ...(hasTableIndexes(space) && { hasTableIndexes: true }),
   };
-  return hasTableIndexes(space) ? { ...record, hasTableIndexes: true } : record;
+  return withAbsentParts(space, record, level) ?? record;
 }
 
 /** The record of a space whose rows are all as the version in force would store them. */
@@ -125,58 +115,37 @@ export function requireCompatible(space: SpaceDefinition, record: SpaceRecord): 
   }
   if (version > record.version) return;
   const advice = 'Raise the version, and run db.migrate(space).';
-  const own = ownIndexesOf(space);
-  for (const index of new Set([...own, ...record.indexes].map(({ name }) => name))) {
-    const [given, recorded] = [own, record.indexes].map((all) => describe(all.find(({ name }) => name === index)));
-    if (given === recorded) continue;
-    const problem = `its index ${inspect(index)} is ${given}, whereas it was ${recorded} when that version was put into force`;
-    throw refusal(problem, advice, { index });
+  const indexes = indexesOfRecord(record);
+  const added = ownIndexesOf(space).find(({ name }) => !indexes.has(name))?.name;
+  if (added !== undefined)
+    throw refusal(`that version was put into force without the index ${inspect(added)}`, advice, { index: added });
+  for (const [index, old] of indexes) {
+    const change = changeOfIndex(space, index, old);
+    if (change !== undefined)
+      throw refusal(`that version is in force with the index ${inspect(index)}, and it ${change}`, advice, { index });
   }
   if (space.versioning?.functions.includes(version) === true && !functions.includes(version))
     throw refusal('that version was put into force without its migration function', advice);
 }
 
-function describe(index: IndexInForce | undefined): string {
-  if (index === undefined) return 'absent';
-  const traits = [index.unique && 'unique', index.global === true && 'global'].filter(Boolean);
-  return [...traits, index.fields === undefined ? 'a function' : `declared as ${index.fields}`].join(' and ');
+function changeOfIndex(space: SpaceDefinition, name: string, old: DescribedIndex): string | undefined {
+  const index = space.indexes.find((each) => each.name === name);
+  if (index !== undefined) return changeOf(old, { space, index });
+  return space.deletedIndexes?.includes(name) === true ? undefined : 'lacks that index';
 }
 
-function changeOfIndex({ indexes, versioning }: SpaceDefinition, old: IndexInForce, from: number): string | undefined {
-  const index = indexes.find(({ name }) => name === old.name);
-  if (index === undefined) return 'it lacks that index';
-  if (index.isUnique !== old.unique) return 'it changes whether that index is unique';
-  if (index.isGlobal !== (old.global === true)) return 'it changes whether that index is global';
-  if (index.isOfTable) return undefined;
-  if (versioning?.keepsIndex(old.name, from) === false) return 'its migration functions may change the indexed values';
-  const isSame = !haveOtherFields(old, index) || versioning?.namesIndex(old.name, from) === true;
-  return isSame ? undefined : 'it changes the declaration of that index';
-}
-
-/** @throws DtpError `space-outdated` unless the definition can maintain all these indexes of the earlier version `from`. */
-export function requireKept(space: SpaceDefinition, indexes: readonly IndexInForce[], from: number): void {
-  for (const old of indexes) {
-    const change = changeOfIndex(space, old, from);
-    if (change === undefined || space.deletedIndexes?.includes(old.name) === true) continue;
-    const mayBeKept = space.indexes.some(({ name, isUnique }) => name === old.name && isUnique === old.unique);
+/** @throws DtpError `space-outdated` unless the definition can maintain all these indexes, whose version is not higher. */
+export function requireKept(space: SpaceDefinition, indexes: DescribedIndexes): void {
+  for (const [index, old] of indexes) {
+    const change = changeOfIndex(space, index, old);
+    if (change === undefined) continue;
+    const mayBeKept = space.indexes.some(({ name, isUnique }) => name === index && isUnique === old.description.unique);
     const alternative = mayBeKept
-      ? ' If every row keeps its values in the index, list it in keepsIndexes of each later version.'
+      ? ' If every row keeps its values in the index, name it in keepsIndexes of each later version.'
       : '';
-    const problem = `version ${from} with the index ${inspect(old.name)} is in force, and ${change}`;
-    throw outdated(space, problem, `Run db.migrate(space) first.${alternative}`, { inForce: from, index: old.name });
+    const problem = `version ${old.version} with the index ${inspect(index)} is in force, and it ${change}`;
+    throw outdated(space, problem, `Run db.migrate(space) first.${alternative}`, { inForce: old.version, index });
   }
-}
-
-/** The new indexes of a version begin when it is put into force. */
-export function indexesInForce({ indexes }: SpaceDefinition, record: SpaceRecord): readonly Index[] {
-  return indexes.filter((index) => index.isOfTable || record.indexes.some(({ name }) => name === index.name));
-}
-
-/** The indexes in force of which only the rows can tell that this definition gives them the same values. */
-export function indexesToSample({ indexes }: SpaceDefinition, record: SpaceRecord): readonly Index[] {
-  return indexes.filter((index) =>
-    record.indexes.some((old) => old.name === index.name && !haveSameFields(index, old)),
-  );
 }
 
 export function nameClash(name: string): DtpError {

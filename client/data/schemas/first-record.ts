@@ -1,27 +1,45 @@
 /**
- * The first write to an empty space puts its version into force, so that a new application needs no `db.migrate`.
+ * The first write puts a version into force, so that an application needs no `db.migrate`: any version if the space is empty, and from
+ * feature level 7 on, version 1 over existing rows. It scans no rows. Built indexes go on answering, but may have stale entries.
  *
  * A plain write may commit between the check for emptiness and the record. So the record begins as an unfinished migration, and the
  * space is checked again once nodes refuse such writes. Every versioned writer completes these steps before it writes.
  */
 import { pause } from '../../connection/retry.ts';
-import { claimsOf } from '../spaces/claims.ts';
-import type { SpaceRecord } from '../../formats/space-record.ts';
+import {
+  claimFor,
+  indexesAbsentParts,
+  levelOfDefaultVersions,
+  uncheckedRows,
+  type SpaceRecord,
+} from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import { droppingState, isBuiltState, isClosedState, type BuiltState, type ClosedState } from '../indexes/states.ts';
-import { stateKeyOf } from '../../keys/indexes.ts';
-import type { SpaceDefinition } from '../../keys/space.ts';
-import { contentOfSpace, trustWaitMs } from '../indexes/trust.ts';
+import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { present } from '../../ranges/instant.ts';
-import { entriesOfIndexes, rowsOfSpace } from '../spaces/scan.ts';
 import { routerOf } from '../../router-of.ts';
-import { finished, inForce } from './compatibility.ts';
-import { changeRecord, readRecord } from '../spaces/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
+import {
+  absent,
+  builtWithoutVersion,
+  closed,
+  describe,
+  firstState,
+  isBuiltWithoutVersion,
+  peekStates,
+  setState,
+  stateIn,
+  wasBuilt,
+  type IndexState,
+} from '../indexes/states.ts';
+import { readTrust, trustWaitMs } from '../indexes/trust.ts';
+import { tableError, underClaim } from '../spaces/claims.ts';
+import { changeRecord, readRecord } from '../spaces/records.ts';
+import { contentOfSpace, entriesOfIndexes, rowsOfSpace } from '../spaces/scan.ts';
+import { definitionKey, type TableDefinition } from '../spaces/table-definition.ts';
+import { finished, indexesOfRecord, inForce, ownIndexesOf, recorded } from './compatibility.ts';
 import { publishStates, reserveNames } from './tenant-records.ts';
-import { builtIndexes, readStates, wasBuilt } from '../indexes/built-indexes.ts';
 
 const firstWrite = { phase: 'first write', rows: 0 };
 const waiting = { phase: 'waiting for db.migrate', rows: 0 };
@@ -30,14 +48,16 @@ const isBeingRecorded = ({ migration }: SpaceRecord): boolean => migration?.phas
 
 export const isRecorded = (record: SpaceRecord): boolean => record.version > 0 && !isBeingRecorded(record);
 
-/** Resolves to the record that is in force afterwards. */
-export async function recordIfEmpty(
+/** Resolves to the record that is in force afterwards. It has no version if this definition or this user cannot put one into force. */
+export async function recordFirstVersion(
   db: Handle<unknown>,
   space: SpaceDefinition,
   record: SpaceRecord,
 ): Promise<SpaceRecord> {
   const router = routerOf(db);
   const { name } = space;
+  const isImplicit = space.versioning?.isImplicit === true && space.tenant === undefined;
+  const takesRows = (version: number): boolean => version === 1 && router.level >= levelOfDefaultVersions;
   const isEmpty = async (): Promise<boolean> => {
     // Nodes refuse the rows of tenants until their space has a version in force, so no row is without its entries.
     if (space.tenant !== undefined) return true;
@@ -45,15 +65,22 @@ export async function recordIfEmpty(
     if (content === 'forbidden') throw new DtpError('not-allowed', 'The user may not read the whole space.');
     return content === 'empty';
   };
-  const lacksBuiltIndex = async (): Promise<boolean> =>
-    (await builtIndexes(router, name)).some((built) => !space.indexes.some((index) => index.name === built.name));
+  const mayBegin = async (): Promise<boolean> => {
+    const hasRows = !(await isEmpty());
+    if (hasRows && !takesRows(schemaVersionFor(space).version)) return false;
+    const dropped = await droppedIndexes(db, space, hasRows);
+    // With a stated version, only db.migrate drops an index.
+    if (dropped.length > 0 && !isImplicit) return false;
+    await changeStates(db, space, record, dropped, closingAt(1));
+    return true;
+  };
+  if (record.version === 0 && isImplicit && !takesRows(1)) return record;
   if (record.version === 0) await reserveNames(router, space);
   try {
-    // The rows may be those of another first writer. Only db.migrate drops an index.
-    if (record.version === 0 && (!(await isEmpty()) || (await lacksBuiltIndex())))
-      return await readRecord(router, name);
+    // The rows may be those of another first writer.
+    if (record.version === 0 && !(await mayBegin())) return await readRecord(router, name);
     const begun = await changeRecord(router, name, (now) =>
-      now.version === 0 ? inForce(space, now, firstWrite) : undefined,
+      now.version === 0 ? inForce(space, now, firstWrite, router.level) : undefined,
     );
     if (!isBeingRecorded(begun)) return begun;
     const hasRows = !(await isEmpty());
@@ -61,11 +88,14 @@ export async function recordIfEmpty(
     if (!isBeingRecorded(current)) return current;
     await markIndexes(db, space, current, !hasRows);
     if (current.indexes.length > 0) await publishStates(db, space);
-    const end = (now: SpaceRecord): SpaceRecord => (hasRows ? { ...now, migration: waiting } : finished(now));
+    const migration = takesRows(current.version) ? uncheckedRows : waiting;
+    const end = (now: SpaceRecord): SpaceRecord => (hasRows ? { ...now, migration } : finished(now));
     return await changeRecord(router, name, (now) => (isBeingRecorded(now) ? end(now) : undefined));
   } catch (error) {
-    // `space-outdated` means that db.migrate has raised the version meanwhile.
-    if (!(error instanceof DtpError) || (error.code !== 'not-allowed' && error.code !== 'space-outdated')) throw error;
+    if (!(error instanceof DtpError) || error.details['reason'] === 'table') throw error;
+    // `space-outdated` means that another process has changed the version meanwhile, and `change-refused` that no record has room.
+    const isRefused = error.code === 'not-allowed' || (isImplicit && error.code === 'change-refused');
+    if (!isRefused && error.code !== 'space-outdated') throw error;
     if (error.code === 'not-allowed' && space.tenant !== undefined) {
       const message = `Space ${inspect(name)} has no version in force yet, and this user may not put one into force. ${error.message}`;
       throw new DtpError(error.code, message, {
@@ -77,6 +107,43 @@ export async function recordIfEmpty(
   }
 }
 
+/** The built indexes that the definition does not maintain. @throws (rejects with) DtpError `space-outdated` if one is a table's. */
+async function droppedIndexes(db: Handle<unknown>, space: SpaceDefinition, hasRows: boolean): Promise<string[]> {
+  const dropped = [...(await peekStates(routerOf(db), space.name))].flatMap(([name, state]) => {
+    if (!isBuiltWithoutVersion(state) || space.deletedIndexes?.includes(name) === true) return [];
+    const index = space.indexes.find((each) => each.name === name);
+    return index === undefined || (hasRows && index.isUnique !== state.description.unique) ? name : [];
+  });
+  const table = dropped.length > 0 ? await db.get<TableDefinition | undefined>(definitionKey(space.name)) : undefined;
+  if (table?.indexes.some(({ name }) => dropped.includes(name)) === true) throw tableError(space.name);
+  return dropped;
+}
+
+type StateChange = (state: IndexState, name: string) => IndexState | undefined;
+
+const closingAt =
+  (version: number): StateChange =>
+  (state) =>
+    isBuiltWithoutVersion(state) ? closed(state, version) : undefined;
+
+async function changeStates(
+  db: Handle<unknown>,
+  { name: space }: SpaceDefinition,
+  record: SpaceRecord,
+  names: readonly string[],
+  change: StateChange,
+  timeoutMs?: number,
+): Promise<void> {
+  if (names.length === 0) return;
+  const changeOne = async (tx: Transaction, name: string): Promise<void> => {
+    const state = change(await stateIn(tx, space, name), name);
+    if (state !== undefined) setState(tx, space, name, state);
+  };
+  const changeAll = (tx: Transaction): Promise<unknown> => Promise.all(names.map((name) => changeOne(tx, name)));
+  const options = { timeoutMs, maxAttempts: Number.MAX_SAFE_INTEGER };
+  await underClaim(db, { name: space, claim: claimFor(record) }, changeAll, options);
+}
+
 /** The indexes of an empty space are complete. A writer without a version may have marked others just before the record. */
 async function markIndexes(
   db: Handle<unknown>,
@@ -84,44 +151,76 @@ async function markIndexes(
   record: SpaceRecord,
   isEmpty: boolean,
 ): Promise<void> {
-  const { version, indexes } = record;
-  const states = await readStates(routerOf(db), space.name);
-  const others = states
-    .filter(({ value }) => typeof value === 'boolean' || value === droppingState)
-    .map(({ key }) => String(key[1]))
-    .filter((name) => !space.indexes.some((index) => index.isOfTable && index.name === name));
-  const changeStates = (names: readonly string[], change: (tx: Transaction, name: string) => Promise<void>) =>
-    (db as Handle).transaction(
-      async (tx) => {
-        claimsOf(tx.footprint).addExplicit(space.name, version);
-        await Promise.all(names.map((name) => change(tx, name)));
-      },
-      { maxAttempts: Number.MAX_SAFE_INTEGER },
-    );
-  const close = async (tx: Transaction, name: string): Promise<void> => {
-    const key = stateKeyOf(space.name, name);
-    if (typeof (await tx.get(key)) === 'boolean') tx.set(key, { closedBy: version } satisfies ClosedState);
-  };
-  // A later version may give the rows other entries, while readers without a version still trust the indexes.
-  const closes = version > 1 && others.length > 0;
-  if (closes) await changeStates(others, close);
-  if (closes || states.some(({ value }) => wasBuilt(value))) await pause(routerOf(db).environment, trustWaitMs);
-  const built = new Map<string, BuiltState>();
-  const indexNames = indexes.map(({ name }) => name);
+  const router = routerOf(db);
+  const { version } = record;
+  const indexes = indexesOfRecord(record);
+  // Only version 1 is known to give the rows the entries that they got without a version.
+  const isKept = (state: IndexState, name: string): boolean =>
+    version === 1 && isBuiltWithoutVersion(state) && state.description.unique === indexes.get(name)?.description.unique;
+  const mayBeOfTable = (name: string): boolean =>
+    hasTableIndexes(space)
+      ? space.indexes.some((index) => index.isOfTable && index.name === name)
+      : record.hasTableIndexes === true && !indexes.has(name);
+  const others = [...(await peekStates(router, space.name))].filter(
+    ([name, state]) => (isBuiltWithoutVersion(state) || wasBuilt(state)) && !isKept(state, name) && !mayBeOfTable(name),
+  );
+  const open = others.filter(([, state]) => state.kind === 'built').map(([name]) => name);
+  await changeStates(db, space, record, open, closingAt(version));
+  if (others.length > 0) await pause(router.environment, trustWaitMs);
   // Rows that were deleted without the definition have left their entries behind.
-  const entries = space.tenant === undefined && isEmpty ? entriesOfIndexes(space, indexNames) : [];
-  const isClean = (await contentOfSpace(routerOf(db), entries, present, {})) === 'empty';
-  for (const { name, ...index } of isEmpty ? indexes : [])
-    built.set(name, { ...index, since: version, version, ...(isClean && { isClean }) });
-  const names = new Set([...others, ...built.keys()]);
-  if (names.size === 0) return;
-  const mark = async (tx: Transaction, name: string): Promise<void> => {
-    const key = stateKeyOf(space.name, name);
-    const state = await tx.get(key);
+  const entries = space.tenant === undefined && isEmpty ? entriesOfIndexes(space, [...indexes.keys()]) : [];
+  const isClean = (await contentOfSpace(router, entries, present, {})) === 'empty';
+  const names = new Set([...others.map(([name]) => name), ...indexes.keys()]);
+  await changeStates(db, space, record, [...names], (state, name) => {
     // Since this writer has read the record, another may have finished, and a migration may have closed the index.
-    if (isBuiltState(state) ? state.version === version : isClosedState(state) && state.closedBy > version) return;
-    if (built.has(name)) tx.set(key, built.get(name));
-    else tx.delete(key);
+    const isDone =
+      state.kind === 'closed'
+        ? state.closedBy > version
+        : state.kind === 'built' && state.isVersioned && state.version === version;
+    if (isDone) return undefined;
+    const description = indexes.get(name)?.description;
+    if (description === undefined || !(isEmpty || isKept(state, name)))
+      return state.kind === 'absent' ? undefined : absent;
+    const first = firstState(description, version);
+    return isEmpty ? { ...first, isClean, hasAbsentParts: indexesAbsentParts(record) } : first;
+  });
+}
+
+/** While no version is in force, the first write to an empty space marks its indexes as built in the form that 0.7.0 shares. */
+export async function markIfEmpty(db: Handle<unknown>, space: SpaceDefinition, record: SpaceRecord): Promise<void> {
+  const router = routerOf(db);
+  const indexes = ownIndexesOf(space);
+  const trusts = await Promise.all(indexes.map((index) => readTrust(router, { space, index }, present, {})));
+  const missing = new Map(indexes.filter((_, i) => trusts[i] === null).map((index) => [index.name, index.isUnique]));
+  if (missing.size === 0 || (await contentOfSpace(router, rowsOfSpace(space), present, {})) !== 'empty') return;
+  await changeStates(db, space, record, [...missing.keys()], (state, name) =>
+    state.kind === 'closed' || (state.kind === 'built' && state.isVersioned)
+      ? undefined
+      : builtWithoutVersion(missing.get(name) as boolean),
+  );
+}
+
+export const lacksTraits = ({ indexes, migration }: SpaceRecord): boolean =>
+  migration === null &&
+  indexes.some(({ fields, isTransformed }) => fields !== undefined && isTransformed === undefined);
+
+/** Adds the defaults and transformations, which 0.7.0 does not store, from a definition of the version in force. */
+export async function addTraits(
+  db: Handle<unknown>,
+  space: SpaceDefinition,
+  record: SpaceRecord,
+  timeoutMs?: number,
+): Promise<void> {
+  const { version } = record;
+  const indexes = new Map(ownIndexesOf(space).map((index) => [index.name, index]));
+  const described: StateChange = (state, name) => {
+    const index = indexes.get(name);
+    const lacks = state.kind === 'built' && state.version === version && state.description.isTransformed === undefined;
+    return lacks && index?.fields !== undefined ? { ...state, description: describe(index) } : undefined;
   };
-  await changeStates([...names], mark);
+  await changeStates(db, space, record, [...indexes.keys()], described, timeoutMs);
+  await publishStates(db, space, { timeoutMs });
+  const completed = (now: SpaceRecord): SpaceRecord | undefined =>
+    now.version === version && lacksTraits(now) ? { ...now, indexes: [...indexes.values()].map(recorded) } : undefined;
+  await changeRecord(routerOf(db), space.name, completed, { timeoutMs });
 }

@@ -9,20 +9,9 @@ import {
   type SpaceDefinition,
   type SpaceOptions,
 } from '../../keys/space.ts';
-import { deletedFunctions, requireCompatible, requireKept } from './compatibility.ts';
-import { readCopy, readRecord } from '../spaces/records.ts';
+import { deletedFunctions, indexesOfRecord, requireCompatible, requireKept } from './compatibility.ts';
+import { meansNoRecord, readCopy, readRecord } from '../spaces/records.ts';
 import { DtpError } from '../../wire/errors.ts';
-
-const meansNoRecord = (error: unknown): boolean =>
-  error instanceof DtpError && ['not-supported', 'invalid-argument'].includes(error.code);
-
-/** Undefined where no space has a version: below feature level 6, and for a name that is too long for a record. */
-export function recordIfAny(router: Router, space: string): Promise<SpaceRecord | undefined> {
-  return readRecord(router, space).catch((error: unknown) => {
-    if (meansNoRecord(error)) return undefined;
-    throw error;
-  });
-}
 
 /** Like `recordIfAny`, but the record of tenants or of their spaces needs no particular replica group. */
 export async function recordForTools(router: Router, space: string): Promise<SpaceRecord | undefined> {
@@ -66,7 +55,7 @@ export async function newestVersionOf(router: Router, space: string): Promise<nu
 /** Changes nothing, unlike the check of a write. @throws DtpError `space-outdated` if the version in force refuses the definition. */
 export function requireWritable(space: SpaceDefinition, record: SpaceRecord): void {
   requireCompatible(space, record);
-  if (record.version < schemaVersionFor(space).version) requireKept(space, record.indexes, record.version);
+  requireKept(space, indexesOfRecord(record));
 }
 
 /** The options of a space that has only this declared index, and that reads the rows of the version in force as they are stored. */

@@ -25,9 +25,6 @@ export interface Omission {
 
 export const fieldsTextOf = ({ validator }: SpaceDefinition): string => validator?.declared.text ?? noFields;
 
-export const keepsFields = (space: SpaceDefinition): boolean =>
-  space.versioning !== undefined && fieldsTextOf(space) !== noFields;
-
 /** Undefined if the write leaves out only what the schema knows. */
 export function omissionOf(key: Key, before: Uint8Array, after: Uint8Array): Omission | undefined {
   const validator = spaceOf(key)?.validator as Validator;
@@ -36,8 +33,7 @@ export function omissionOf(key: Key, before: Uint8Array, after: Uint8Array): Omi
   try {
     stored = validator.inputFor(key, convertedOf(key, before));
   } catch (error) {
-    // Without a version, the write warns.
-    if (spaceOf(key)?.versioning === undefined || !(error instanceof DtpError || validator.hasMigrate)) throw error;
+    if (!(error instanceof DtpError || validator.hasMigrate)) throw error;
     return omissionOfRepair(shape, before, after);
   }
   if (undeclaredFields(shape, stored, undefined, 1).length === 0) return undefined;

@@ -1,5 +1,4 @@
 /** Removes the cause for which a node has refused a transaction with `space-outdated`, so that it can run again. */
-import { writerOf } from './handle-state.ts';
 import { claimsOf } from '../spaces/claims.ts';
 import { encodeKey, type Key } from '../../keys/keys.ts';
 import { schemaVersionFor, spaceNameOf, spaceOf, tenantSpaceNameOf, type SpaceDefinition } from '../../keys/space.ts';
@@ -11,7 +10,7 @@ import { GetCall } from '../../transaction/single.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
-import { admit, beforeWrite } from './admission.ts';
+import { admit, beforeWrite, writerOf } from './admission.ts';
 
 const readsRowsMs = 60_000;
 
@@ -28,7 +27,7 @@ export function repairAfter(db: Handle, error: DtpError, footprint: Footprint): 
   if (reason === 'claim') {
     const spaces = [...new Set(changed.map(({ changedAs }) => spaceOf(changedAs)))];
     if (spaces.length === 0 || !spaces.every((space) => space?.versioning !== undefined)) return undefined;
-    return Promise.all(spaces.map((space) => admit(db, space as SpaceDefinition, claims.versionOf(name))));
+    return Promise.all(spaces.map((space) => admit(db, space as SpaceDefinition, claims.versionOf(name) ?? 0)));
   }
   const refused = changed.find((entry) => entry.key === encodeKey(key));
   const space = spaceOf(refused?.changedAs);

@@ -7,9 +7,31 @@ import type { Key } from '../../keys/keys.ts';
 import { hasTableIndexes, spaceNameOf, spaceOf, tenantSpaceNameOf, type SpaceDefinition } from '../../keys/space.ts';
 import type { Entry, Footprint } from '../../transaction/footprint.ts';
 import { DtpError } from '../../wire/errors.ts';
+import type { Handle } from '../handle.ts';
+import type { TransactionOptions } from '../../options.ts';
+import type { Transaction } from '../../transaction/transaction.ts';
 
 export const claimsOf = (footprint: Footprint): SpaceClaims =>
   (footprint.extension ??= new SpaceClaims()) as SpaceClaims;
+
+export function tableError(name: string): DtpError {
+  const message = `Space ${inspect(name)} is a table of the gateway. Make all its writes through tableSpace(db, space).`;
+  return new DtpError('space-outdated', message, { space: name, reason: 'table' });
+}
+
+/** A transaction that writes the keys of a space's indexes itself, under this claim. */
+export function underClaim<R>(
+  db: Handle<unknown>,
+  { name, claim }: { readonly name: string; readonly claim: number },
+  step: (tx: Transaction) => R | Promise<R>,
+  options?: TransactionOptions,
+): Promise<R> {
+  return (db as Handle).transaction((tx) => {
+    // Nodes below level 6 take no claims, and a missing one counts as 0.
+    if (claim > 0) claimsOf(tx.footprint).addExplicit(name, claim);
+    return step(tx);
+  }, options);
+}
 
 class SpaceClaims {
   /** By space. */
@@ -35,8 +57,7 @@ class SpaceClaims {
       !this.isExplicit(name) &&
       hasTableIndexes(space) !== (this.#tables?.has(name) === true)
     ) {
-      const message = `Space ${inspect(name)} is a table of the gateway. Make all its writes through tableSpace(db, space).`;
-      throw new DtpError('space-outdated', message, { space: name, reason: 'table' });
+      throw tableError(name);
     }
     if (hasTableIndexes(space)) (this.#tables ??= new Set()).add(name);
     this.#versions.set(name, Math.min(version, earlier ?? version));

@@ -2,8 +2,8 @@
 import { NodeCall } from '../../admin/node-call.ts';
 import { retryRequest } from '../../connection/retry-request.ts';
 import type { Peer } from '../../connection/peer.ts';
+import { perRouter } from '../../connection/per-router.ts';
 import type { Router } from '../../connection/routing.ts';
-import { schemaStateOf, type Known, type Stored } from '../schemas/handle-state.ts';
 import {
   decodeSpaceRecord,
   encodeSpaceRecord,
@@ -16,6 +16,29 @@ import { timeoutMsOf, type OperationOptions } from '../../options.ts';
 import { addNames, fieldsOf } from '../../wire/messages/fields.ts';
 import { Tag } from '../../wire/messages/messages.ts';
 import { levelOfSchemaVersions, type SpaceIs, type SpaceRequest } from '../../wire/messages/space-messages.ts';
+import type { Version } from '../../wire/messages/transaction.ts';
+import { DtpError } from '../../wire/errors.ts';
+
+export interface Stored {
+  /** When the request was sent. */
+  readonly askedMs: number;
+  readonly version: Version;
+  readonly record: SpaceRecord;
+}
+
+interface Known {
+  stored?: Stored;
+  /** The handle's count when it learned `stored`. */
+  disconnections?: number;
+  /** The read that is under way, and the one that starts after it. */
+  reading?: Promise<unknown> | undefined;
+  next?: Promise<Stored> | undefined;
+  /** The same for `readCopy`. */
+  copies?: Known;
+}
+
+/** By name, because a program may define a space again for each call. */
+const recordsOf = perRouter(() => new Map<string, Known>());
 
 export type Change = (current: SpaceRecord) => SpaceRecord | undefined | Promise<SpaceRecord | undefined>;
 
@@ -28,7 +51,7 @@ export function knownRecord(router: Router, name: string): SpaceRecord | undefin
 }
 
 export function knownStored(router: Router, name: string): Stored | undefined {
-  const known = schemaStateOf(router).records.get(name);
+  const known = recordsOf(router).get(name);
   return known?.disconnections === router.disconnections ? known.stored : undefined;
 }
 
@@ -37,6 +60,21 @@ export async function readRecord(router: Router, name: string, options: Operatio
   const { timeoutMs, signal } = options;
   if (timeoutMs !== undefined || signal !== undefined) return (await read(router, name, { timeoutMs, signal })).record;
   return (await shared(knownOf(router, name), () => read(router, name, {}))).record;
+}
+
+/** Whether a request has failed because the space cannot have a record: below feature level 6, or with a name that is too long. */
+export const meansNoRecord = (error: unknown): boolean =>
+  error instanceof DtpError && ['not-supported', 'invalid-argument'].includes(error.code);
+
+export function recordIfAny(
+  router: Router,
+  name: string,
+  options?: OperationOptions,
+): Promise<SpaceRecord | undefined> {
+  return readRecord(router, name, options).catch((error: unknown) => {
+    if (meansNoRecord(error)) return undefined;
+    throw error;
+  });
 }
 
 /** Like `readRecord`, but any replica group can answer. It may lack a change whose `changeRecord` has not resolved yet. */
@@ -134,7 +172,7 @@ function remember(router: Router, name: string, askedMs: number, answer: SpaceIs
 }
 
 function knownOf(router: Router, name: string): Known {
-  const { records } = schemaStateOf(router);
+  const records = recordsOf(router);
   const known = records.get(name) ?? {};
   records.set(name, known);
   return known;

@@ -6,6 +6,7 @@ import type { TenantFamily } from '../../keys/indexes.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import type { OperationOptions } from '../../options.ts';
+import { DtpError } from '../../wire/errors.ts';
 import { limits } from '../../wire/limits.ts';
 import { each } from '../../wire/messages/flat.ts';
 import { unpackRows, type Cell } from '../../wire/messages/packed-rows.ts';
@@ -39,8 +40,6 @@ export interface ScanOptions {
   readonly moment?: Moment;
   /** The values are empty, apart from their expiry. */
   readonly keysOnly?: boolean;
-  /** Only one page of each selector, with at most this many rows. */
-  readonly firstRows?: number | undefined;
 }
 
 const noValue = new Uint8Array(0);
@@ -71,7 +70,7 @@ export async function* scan(
   router: Router,
   selectors: readonly Scanned[],
   calls: OperationOptions,
-  { after, moment = present, keysOnly = false, firstRows }: ScanOptions = {},
+  { after, moment = present, keysOnly = false }: ScanOptions = {},
 ): AsyncGenerator<ScannedPage, void> {
   const selections = selectors.map((selector) => selectionOf(selector, router.view.partitions));
   for (const { range: whole, gap } of selections.sort((a, b) => (a.range.from < b.range.from ? -1 : 1))) {
@@ -82,7 +81,7 @@ export async function* scan(
     const pager = new Pager(router, asking(router, calls), { range, gap, moment, flags, isUrgent: true });
     const read = async (): Promise<ScannedPage> => {
       pager.moment = moment;
-      const packed = unpackRows((await pager.next(firstRows ?? limits.pageRowsMax)).rows);
+      const packed = unpackRows((await pager.next(limits.pageRowsMax)).rows);
       const rows = [...each<[EncodedKey, Version, Cell]>(packed, 3)].map(([key, version, value]) => ({
         key,
         version,
@@ -92,9 +91,29 @@ export async function* scan(
     };
     for (let next: Promise<ScannedPage> | null = read(); next !== null;) {
       const page: ScannedPage = await next;
-      next = pager.isDone || firstRows !== undefined ? null : read();
+      next = pager.isDone ? null : read();
       next?.catch(() => {}); // The caller may stop before it asks for that page.
       if (page.rows.length > 0) yield page;
     }
+  }
+}
+
+/** `forbidden` if the caller may not read all of these rows. */
+export async function contentOfSpace(
+  router: Router,
+  rows: readonly Scanned[],
+  moment: Moment,
+  options: OperationOptions,
+): Promise<'empty' | 'rows' | 'forbidden'> {
+  try {
+    for (const selector of rows) {
+      const { range, gap } = selectionOf(selector, router.view.partitions);
+      const pager = new Pager(router, asking(router, options), { range, gap, moment, flags: RangeFlag.keysOnly });
+      while (!pager.isDone) if ((await pager.next(1)).count > 0) return 'rows';
+    }
+    return 'empty';
+  } catch (error) {
+    if (error instanceof DtpError && error.code === 'not-allowed') return 'forbidden';
+    throw error;
   }
 }

@@ -4,9 +4,8 @@
  */
 import type { Router } from '../../connection/routing.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
-import { contentOfSpace } from '../indexes/trust.ts';
 import { present } from '../../ranges/instant.ts';
-import { rowsOfSpace } from '../spaces/scan.ts';
+import { contentOfSpace, rowsOfSpace } from '../spaces/scan.ts';
 import { oldestRowOf } from '../schemas/compatibility.ts';
 import { knownRecord, readRecord } from '../spaces/records.ts';
 import { DtpError } from '../../wire/errors.ts';

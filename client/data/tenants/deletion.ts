@@ -6,7 +6,7 @@
  */
 import { claimsOf } from '../spaces/claims.ts';
 import { isEntryOf, targetOf } from '../../formats/index-entry.ts';
-import { spaceIdOf, spaceNameOfId, type SpaceRecord } from '../../formats/space-record.ts';
+import { claimFor, spaceIdOf, spaceNameOfId, type SpaceRecord } from '../../formats/space-record.ts';
 import { globalEntryOf, indexNameOf, tenantMark, tenantSpaceIdOf } from '../../formats/tenant-keys.ts';
 import { inspect } from '../../inspect.ts';
 import type { TenantFamily } from '../../keys/indexes.ts';
@@ -29,7 +29,7 @@ import type { Version } from '../../wire/messages/transaction.ts';
 import { endOfKeys } from '../../wire/placement/key-range.ts';
 import { untilDeadline } from '../calls/write-order.ts';
 import type { Handle } from '../handle.ts';
-import { releaseGlobal } from '../indexes/global-entries.ts';
+import { releaseGlobal } from '../indexes/unique.ts';
 import { firstWhere } from '../../wire/first-where.ts';
 import { reserveName } from '../schemas/tenant-records.ts';
 
@@ -217,7 +217,7 @@ class Deletion {
     // A step that has used an older record for some of its keys must be refused.
     claimsOf(tx.footprint).addExplicit(
       name,
-      Math.min(record.version, claimsOf(tx.footprint).versionOf(name) ?? Infinity),
+      Math.min(claimFor(record), claimsOf(tx.footprint).versionOf(name) ?? Infinity),
     );
     return record;
   }

@@ -2,7 +2,6 @@
 import { decodeOf } from '../../keys/stored.ts';
 import { definitionKey, type TableDefinition } from '../../data/spaces/table-definition.ts';
 import type { Transaction } from '../../transaction-api.ts';
-import { forgetUse } from '../../data/indexes/warnings.ts';
 import { routerOf } from '../../router-of.ts';
 import { GetCall } from '../../transaction/single.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
@@ -31,8 +30,6 @@ function remember(context: Context, name: string, stored: Value): Cached {
   const cache = cacheOf(context);
   let cached = cache.get(name);
   if (stored === null || !cached?.stored.equals(stored)) {
-    // Otherwise the client would warn of writes that bypass a deleted index.
-    for (const index of cached?.table.indexes ?? []) forgetUse(routerOf(context.db), name, index.name);
     const table = stored && new Table(decodeOf(name, stored) as TableDefinition, context.spaces.get(name));
     cached = table ? { table, stored: unpooledCopy(stored), trustedUntilMs: -Infinity } : undefined;
     cache.set(name, cached);

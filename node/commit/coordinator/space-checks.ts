@@ -215,7 +215,12 @@ export class SpaceChecks {
     const inForce = rule?.record.version ?? 0;
     const lead = rule === undefined || inForce === 0 ? 0 : compareClaim(claimOf(commit, rule), rule.record);
     if (lead > 0) answers.failed(commit, 'not-ready', 'this node does not know that schema version yet');
-    else if (lead < 0) {
+    else if (lead < 0 && (commit.client.level as number) < (rule?.record.writerLevel ?? 0)) {
+      const { name } = rule as SpaceRule;
+      const problem = `A client of 0.7.0 or earlier cannot maintain the indexes of space "${name}". Upgrade dtp-cluster in this program.`;
+      // With the reason `claim`, that client would read the record and try again.
+      this.#refuse(commit, problem, { space: name, reason: 'table', key });
+    } else if (lead < 0) {
       const { name } = rule as SpaceRule;
       const problem =
         `Schema version ${inForce} of space "${name}" is in force, so its ${isIndexKey(key) ? 'indexes' : 'rows'} ` +

@@ -1,5 +1,4 @@
 /** A blind write through the definition of a space without indexes. It takes one round trip, unless a node refuses it. */
-import { writerOf } from './handle-state.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import type { Key } from '../../keys/keys.ts';
 import { inSpace, spaceOf, type SpaceDefinition } from '../../keys/space.ts';
@@ -8,11 +7,9 @@ import { routerOf } from '../../router-of.ts';
 import { WriteCall, type Written } from '../../transaction/single.ts';
 import type { DtpError } from '../../wire/errors.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
-import { writeKeepingExpiry } from '../calls/expiry.ts';
+import { writeKeepingExpiry } from './expiry.ts';
 import type { Handle } from '../handle.ts';
-import { admit, admitAgain, knownAdmission } from './admission.ts';
-import { checkWrite } from './write-warnings.ts';
-import type { Admission, SpaceWriter } from './writer.ts';
+import { admit, admitAgain, knownAdmission, type Admission } from '../schemas/admission.ts';
 
 type Operation = 'expire' | 'replace';
 
@@ -22,7 +19,6 @@ export class SpaceWrite extends WriteCall {
   readonly #options: WriteOptions | undefined;
   readonly #operation: Operation | undefined;
   readonly #space: SpaceDefinition;
-  readonly #writer: SpaceWriter;
   #claim: number | undefined;
   #refusals = 0;
 
@@ -33,8 +29,6 @@ export class SpaceWrite extends WriteCall {
     this.#options = options;
     this.#operation = operation;
     this.#space = spaceOf(key) as SpaceDefinition;
-    this.#writer = writerOf(this.router, this.#space);
-    checkWrite(this.router, this.#writer, key, operation === 'expire' ? null : value);
   }
 
   protected override start(): void {
@@ -55,7 +49,7 @@ export class SpaceWrite extends WriteCall {
 
   #send({ claim, fields }: Admission): void {
     this.#claim = claim;
-    this.setClaims(claim, typeof fields === 'number' ? fields : [this.#space.name, fields]);
+    if (fields !== undefined) this.setClaims(claim, typeof fields === 'number' ? fields : [this.#space.name, fields]);
     super.start();
   }
 
