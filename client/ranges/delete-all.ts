@@ -1,9 +1,11 @@
 /**
  * Deletes a range in batches. Each page lists current data, so the call needs no history however long it runs.
+ * Sequences stay, because running clients still have blocks of their numbers.
  *
  * Nodes store keys in the order of their hashes. So the keys of many pages are sorted in that order first: a batch then
  * involves few partitions and one replica group, and a checkpoint rewrites few pages of the table.
  */
+import { hasSequenceMark } from '../formats/sequence-mark.ts';
 import { isErasureKey } from '../formats/tenant-keys.ts';
 import { inspect } from '../inspect.ts';
 import { decodeParts } from '../keys/key-parts.ts';
@@ -15,6 +17,7 @@ import type { FlatRows } from '../transaction/carried.ts';
 import type { Transaction } from '../transaction/transaction.ts';
 import { DtpError } from '../wire/errors.ts';
 import { familyOf } from '../wire/placement/families.ts';
+import { isFeatureKey } from '../wire/placement/feature-range.ts';
 import { endOfKeys } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
 import { inTableOrder } from '../wire/placement/table-order.ts';
@@ -23,11 +26,10 @@ import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import { present } from './instant.ts';
-import { count } from './list.ts';
 import { findOtherType } from './other-types.ts';
 import { asking } from './page-call.ts';
 import { Pager } from './pages.ts';
-import { select, type Selector } from './selector.ts';
+import { select, type Selection, type Selector } from './selector.ts';
 import { inHalves, inParallel, inSlices } from './steps.ts';
 import { reportingProgress, type Progress } from '../partial-work.ts';
 
@@ -41,7 +43,7 @@ export interface DeleteAllOptions extends WriteOptions {
   onProgress?: ((deleted: number) => void) | undefined;
 }
 
-/** `value` is null if only the keys are listed. */
+/** `value` is null unless the values are kept. */
 interface Listed {
   readonly key: EncodedKey;
   readonly version: Version;
@@ -77,9 +79,9 @@ export async function deleteAll(
   options: DeleteAllOptions = {},
 ): Promise<number> {
   const { dryRun, everything, onProgress, calls } = deleteOptionsOf(options);
-  if (dryRun) return count(router, selector, { timeoutMs: calls.timeoutMs, signal: calls.signal });
+  if (dryRun) return countDeletable(router, selector, calls);
   const selection = select(selector, router.view.partitions);
-  const { range, gap, space, tenant } = selection;
+  const { range, space, tenant } = selection;
   // Also guards the range of all string keys, which an accidentally empty variable would select.
   if (range.from <= encodeKey('') && range.to >= `\x02${endOfKeys}` && !everything) {
     const message =
@@ -95,14 +97,14 @@ export async function deleteAll(
     throw new DtpError('invalid-argument', message, { argument: 'selector', value: selector });
   }
   // The values name the index entries to delete, and a list gets them for less than the transactions would.
-  const flags = (space?.indexes.length ?? 0) > 0 ? 0 : RangeFlag.keysOnly;
-  const pager = new Pager(router, asking(router, calls), { range, gap, moment: present, flags });
+  const keepsValues = (space?.indexes.length ?? 0) > 0;
+  const pager = pagerOf(router, selection, calls);
   let deleted = 0;
   let uncertain = 0;
   const batchKeys = Math.ceil(stepKeysMax / (1 + (space?.indexes.length ?? 0)));
   const typed = (parts: KeyPart[]): Key => inSpace(space ?? tenant?.spaces.get(parts[1]), parts);
   const deleteIn = (tx: Transaction, rows: readonly Listed[]): void => {
-    if (flags === 0 && tx.attempt().number === 1) tx.footprint.offer(flatRowsOf(rows));
+    if (keepsValues && tx.attempt().number === 1) tx.footprint.offer(flatRowsOf(rows));
     for (const { key } of rows) tx.delete(typed(decodeParts(key)));
   };
   const deleteSome = async (rows: readonly Listed[]): Promise<void> => {
@@ -115,7 +117,7 @@ export async function deleteAll(
   };
   const deletePages = async (): Promise<number> => {
     for (let keysMax = stepKeysMax; !pager.isDone; keysMax *= windowGrowth) {
-      const rows = inTableOrder(await nextRows(pager, keysMax), router.view.partitions, ({ key }) => key);
+      const rows = inTableOrder(await nextRows(pager, keysMax, keepsValues), router.view.partitions, ({ key }) => key);
       refuseErasures(rows, everything && familyOf(range.from) === familyOf(range.to) ? familyOf(range.from) : null);
       await inParallel(inSlices(rows, batchKeys), batchesAtOnce, (batch) => inHalves(batch, deleteSome));
     }
@@ -153,13 +155,28 @@ function refuseMissingValues(selector: Selector): void {
   }
 }
 
-async function nextRows(pager: Pager, rowsMax: number): Promise<Listed[]> {
+export async function countDeletable(router: Router, selector: Selector, calls: WriteOptions): Promise<number> {
+  const pager = pagerOf(router, select(selector, router.view.partitions), calls);
+  let count = 0;
+  while (!pager.isDone) count += (await nextRows(pager, limits.pageRowsMax, false)).length;
+  return count;
+}
+
+/** Only its value shows that a key is a sequence. Features have none. */
+function pagerOf(router: Router, { range, gap }: Selection, calls: WriteOptions): Pager {
+  const flags = isFeatureKey(range.from) ? RangeFlag.keysOnly : 0;
+  return new Pager(router, asking(router, calls), { range, gap, moment: present, flags });
+}
+
+async function nextRows(pager: Pager, rowsMax: number, keepsValues: boolean): Promise<Listed[]> {
   const rows: Listed[] = [];
   for (let bytes = 0; !pager.isDone && rows.length < rowsMax && bytes < windowBytesMax;) {
     pager.moment = present;
     const page = await pager.next(Math.min(limits.pageRowsMax, rowsMax - rows.length));
     for (const [key, version, cell] of each<[EncodedKey, Version, Cell]>(unpackRows(page.rows), 3)) {
-      const value = cell instanceof Uint8Array ? cell : null;
+      const stored = cell instanceof Uint8Array ? cell : null;
+      if (hasSequenceMark(stored)) continue;
+      const value = keepsValues ? stored : null;
       rows.push({ key, version, value });
       bytes += rowOverheadBytes + key.length + (value?.length ?? 0);
     }

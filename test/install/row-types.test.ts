@@ -27,6 +27,11 @@ await db.update(key, { status: 1 });
 // @ts-expect-error The result lacks the subject.
 await db.update(key, (row) => ({ status: row.status }));
 
+const keyed = ticket.withKey<[id: string]>();
+const found: ReturnType<typeof keyed> | undefined = (await db.first(keyed.by.status.equals('open')))?.key;
+// @ts-expect-error No families are declared.
+keyed.family('a');
+
 const { rows } = await db.page(ticket.by.status.equals('open'), { where: (t) => t.subject.includes('Print'), limit: 20 });
 const subject: string | undefined = rows[0]?.value.subject;
 await db.list(ticket, { where: (t) => t.owner, keysOnly: true }).toArray();
@@ -57,4 +62,11 @@ await db.transaction(async (tx) => {
 
 it('are inferred from the space', () => {
   expect(faultsOf([{ document: 'docs/rows.md', line: 1, code, output: '', needsCluster: false }])).toEqual([]);
+});
+
+it('name the field of a wrong patch', () => {
+  const calls = ['db.update(row(1), { cnets: 5 })', 'db.transaction((tx) => tx.update(row(1), { cnets: 5 }))'];
+  const wrong = `import { space } from 'dtp-cluster'; const row = space<{ cents: number }>('row'); ${calls.join(';')}`;
+  const faults = faultsOf([{ document: 'docs/rows.md', line: 1, code: wrong, output: '', needsCluster: false }]);
+  expect(faults).toEqual(calls.map(() => expect.stringContaining("'cnets'")));
 });

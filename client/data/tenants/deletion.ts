@@ -6,6 +6,7 @@
  */
 import { claimsOf } from '../spaces/claims.ts';
 import { isEntryOf, targetOf } from '../../formats/index-entry.ts';
+import { hasSequenceMark } from '../../formats/sequence-mark.ts';
 import { claimFor, spaceIdOf, spaceNameOfId, type SpaceRecord } from '../../formats/space-record.ts';
 import { globalEntryOf, indexNameOf, tenantMark, tenantSpaceIdOf } from '../../formats/tenant-keys.ts';
 import { inspect } from '../../inspect.ts';
@@ -15,7 +16,7 @@ import { encodeKey, type EncodedKey } from '../../keys/keys.ts';
 import { requireTenant, tenantOf } from '../../keys/tenant-selector.ts';
 import { refuseUnknown, type OperationOptions } from '../../options.ts';
 import { reportingProgress } from '../../partial-work.ts';
-import { deleteOptionsOf, deletionProgress, type DeleteAllOptions } from '../../ranges/delete-all.ts';
+import { countDeletable, deleteOptionsOf, deletionProgress, type DeleteAllOptions } from '../../ranges/delete-all.ts';
 import { firstKeyIn } from '../../ranges/point-read.ts';
 import { scan, type StoredRow } from '../spaces/scan.ts';
 import type { Conditions, Selector } from '../../ranges/selector.ts';
@@ -25,6 +26,7 @@ import { nameClash } from '../schemas/compatibility.ts';
 import { readCopy } from '../spaces/records.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
+import type { RowReader } from '../../wire/messages/packed-rows.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { endOfKeys } from '../../wire/placement/key-range.ts';
 import { untilDeadline } from '../calls/write-order.ts';
@@ -98,7 +100,7 @@ export async function deleteTenant(db: Handle, family: TenantFamily, options: De
   } = deleteOptionsOf(options);
   const name = family[0] as string;
   const calls = { timeoutMs, signal };
-  if (dryRun) return db.count({ prefix: [family], start: [family, ''] }, calls);
+  if (dryRun) return countDeletable(routerOf(db), { prefix: [family], start: [family, ''] }, calls);
   // In this order, because the name is recorded before the first row is written.
   if ((await db.list([family], { ...calls, limit: 1, keysOnly: true }).toArray()).length === 0) return 0;
   if ((await readCopy(routerOf(db), name, calls)).record.isTenant !== true) throw nameClash(name);
@@ -118,7 +120,7 @@ export async function finishErasure(db: Handle, family: TenantFamily, calls: Ope
 
 interface DeletionOptions extends Pick<EraseOptions, 'onProgress'> {
   readonly calls: OperationOptions;
-  /** Each step requires the erasure mark, so that none deletes what a restore has brought back. */
+  /** Each step requires the erasure mark, so that none deletes what a restore has brought back. Sequences are deleted too. */
   readonly isErasure: boolean;
 }
 
@@ -132,6 +134,7 @@ class Deletion {
   readonly #onProgress: EraseOptions['onProgress'];
   readonly #isErasure: boolean;
   readonly #records = new Map<string, SpaceRecord>();
+  readonly #keptSequences = new Set<EncodedKey>();
   /** In the order of keys: there was no row between the previous span and `through` at some time from this version on. */
   readonly #emptied: { readonly through: EncodedKey; readonly at: Version }[] = [];
 
@@ -171,8 +174,14 @@ class Deletion {
       after: last === undefined ? undefined : decodeParts(last),
     };
     let at = startedAt;
-    const keys = await this.#commit(async (tx) => {
-      const found = (await tx.list(rest, { limit, keysOnly: true }).toArray()).map(({ key }) => encodeKey(key));
+    const decode = ({ key, values, valueAt, valueEnd }: RowReader): { key: EncodedKey; isKept: boolean } => ({
+      key,
+      isKept: values !== null && hasSequenceMark(values.subarray(valueAt, valueEnd)),
+    });
+    const rows = await this.#commit(async (tx) => {
+      const options = { limit, keysOnly: this.#isErasure };
+      const listed = await tx.lists.list(rest, options, { triesPoint: false, asKey: undefined, decode }).toArray();
+      const found = listed.filter(({ isKept }) => !isKept).map(({ key }) => key);
       for (const key of found) {
         await this.#claim(tx, key);
         tx.delete(decodeParts(key));
@@ -181,14 +190,18 @@ class Deletion {
         if (outcome.kind === 'committed') at = Math.max(at, outcome.version ?? 0);
         if (outcome.kind === 'unknown') this.uncertain = found.length;
       });
-      return found;
+      return listed;
     });
-    this.#emptied.push({ through: keys[limit - 1] ?? endOfKeys, at });
-    this.deleted += keys.length;
-    if (keys.length > 0) this.#onProgress?.(this.deleted);
+    this.#emptied.push({ through: rows[limit - 1]?.key ?? endOfKeys, at });
+    for (const { key, isKept } of rows) {
+      if (isKept) this.#keptSequences.add(key);
+      else this.deleted++;
+    }
+    if (rows.some(({ isKept }) => !isKept)) this.#onProgress?.(this.deleted);
   }
 
   #emptiedAt(row: EncodedKey): Version {
+    if (this.#keptSequences.has(row)) return 0;
     const step = firstWhere(this.#emptied.length - 1, (i) => (this.#emptied[i]?.through as EncodedKey) >= row);
     return this.#emptied[step]?.at as Version;
   }

@@ -43,6 +43,7 @@ describe('a tenant', () => {
         await expect(db.snapshot({ timeoutMs: 100 })).rejects.toMatchObject({ retryable: true });
         await useTenant(await cluster.connect(), id);
         await db.deleteAll(org(id));
+        await db.delete(tally.in(id)('next'));
         await useTenant(db, id);
         await db.erase(org(id));
       },

@@ -114,7 +114,7 @@ it('a tenant’s role does all its own work without a denial, and no response na
     await ann.deleteAll(second.in('acme').by.team.equals('red'));
     await ann.deleteAll(org('acme'));
     await ann.set(second.in('acme')(1), { mail: 'last' });
-    expect(await ann.erase(org('acme'))).toBe(1);
+    expect(await ann.erase(org('acme'))).toBe(2);
     expect(await db.reindex(second, { dryRun: true })).toEqual({ rows: 3, added: 0, removed: 0 });
     await watch.close();
 
