@@ -61,6 +61,7 @@ import type { Expiry } from './keys/expiring.ts';
 import { first, type FirstOptions } from './data/indexes/first-row.ts';
 import { insert, type InsertOptions, type KeyOfId } from './data/calls/insert.ts';
 import { updateAlone, type Update } from './data/calls/update.ts';
+import { getMany } from './data/calls/get-many.ts';
 import { Follower, type FollowOptions } from './data/calls/follow.ts';
 import { page, type PageOptions, type RowPage } from './data/calls/page.ts';
 import { add, type AddOptions, type OperationResult, type Widened } from './data/calls/results.ts';
@@ -115,17 +116,15 @@ export class Database extends Administration {
     return (options === undefined && getDirectly(this.#router, key, view)) || begin(() => new GetCall(this.#router, key, options, view));
   }
 
-  /** The values of several keys, in the order asked, as they were together at one instant: a transaction that only reads. */
+  /** The values of any number of keys, in the order asked, as they were together at one timestamp. */
   getMany<const K extends readonly TypedKey<unknown, unknown>[]>(
     keys: K, options?: TransactionOptions & ReadOptions,
   ): Promise<ValuesOf<K>>;
   getMany<T = unknown>(keys: readonly Key[], options?: TransactionOptions & ReadOptions): Promise<T[]>;
   getMany(keys: readonly Key[], options?: TransactionOptions & ReadOptions): Promise<unknown[]> {
-    const fromMajority = (others?: TransactionOptions): Promise<unknown[]> => this.transaction((tx) => {
-      tx.footprint.onlyRead = 'expected';
-      return tx.getMany(keys);
-    }, others);
-    if (!hasStaleMs(options)) return fromMajority(options);
+    if (!hasStaleMs(options)) return getMany(this, keys, options);
+    const own = Array.isArray(keys as unknown) ? [...keys] : keys;
+    const fromMajority = (others: TransactionOptions): Promise<unknown[]> => getMany(this, own, others);
     return getLocally(this.#router, keys, options, (key, _version, value) => decodeOf(key, value), fromMajority);
   }
 
@@ -152,8 +151,9 @@ export class Database extends Administration {
   }
 
   /** Changes a row by a patch or a function, keeps its expiry, and resolves to the new row. Rejects with `row-absent` if there is none. */
-  update<Value, Input>(key: TypedKey<Value, Input>, update: NoInfer<Update<Value, Input>>, options?: WriteOptions): Promise<Value>;
   update<T = Record<string, unknown>>(key: UntypedKey, update: NoInfer<Update<T>>, options?: WriteOptions): Promise<T>;
+  // The compiler explains only why the last overload does not fit.
+  update<Value, Input>(key: TypedKey<Value, Input>, update: NoInfer<Update<Value, Input>>, options?: WriteOptions): Promise<Value>;
   update(key: Key, update: unknown, options?: WriteOptions): Promise<unknown> {
     return updateAlone(this, key, update, options);
   }

@@ -183,8 +183,9 @@ export class Transaction extends CoreTransaction {
   }
 
   /** Changes a row by a patch or a function, keeps its expiry, and resolves to the new row. Rejects with `row-absent` if there is none. */
-  update<Value, Input>(key: TypedKey<Value, Input>, update: NoInfer<Update<Value, Input>>): Promise<Value>;
   update<T = Record<string, unknown>>(key: UntypedKey, update: NoInfer<Update<T>>): Promise<T>;
+  // The compiler explains only why the last overload does not fit.
+  update<Value, Input>(key: TypedKey<Value, Input>, update: NoInfer<Update<Value, Input>>): Promise<Value>;
   update(key: Key, update: unknown, ...extra: []): Promise<unknown> {
     refuseOptions(extra, 'tx.update');
     return updateIn(this, key, update);

@@ -1,5 +1,5 @@
 /** A store for express-rate-limit: one counter per client, which expires at the end of its window. */
-import type { Database } from '../index.ts';
+import type { Database, DtpError, OperationResult } from '../index.ts';
 import { databaseOf, expiryAfter, keyOf, type AdapterOptions, type DatabaseSource } from './items.ts';
 import { checkAdapterOptions } from './options.ts';
 
@@ -91,7 +91,9 @@ export class RateLimitStore {
         const { length } = batch;
         const key = keyOf([this.prefix], client);
         const expiry = expiryAfter(this.#windowMs);
-        const { value, expiresAt } = await db.add(key, length, expiry);
+        const result = await db.add(key, length, expiry);
+        const value = countOf(result);
+        const { expiresAt } = result;
         const isRenewed =
           this.#resetsExpiry && expiresAt !== undefined && value > length && (await db.expire(key, expiry));
         const resetTime = isRenewed ? new Date(Date.now() + this.#windowMs) : expiresAt;
@@ -101,5 +103,16 @@ export class RateLimitStore {
       }
     }
     this.#waiting.delete(client);
+  }
+}
+
+/** An estimate may include simultaneous hits of other processes, which a limiter can count too. */
+function countOf(result: OperationResult<number>): number {
+  try {
+    return result.value;
+  } catch (error) {
+    const estimate = (error as DtpError).details['estimate'];
+    if (typeof estimate !== 'number') throw error;
+    return estimate;
   }
 }

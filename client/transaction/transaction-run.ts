@@ -25,6 +25,8 @@ import { DrawnNumbers } from './numbers.ts';
 import { flagOf, invalid, maxAttemptsOf, protocolOf, transactionOptionNames, type TransactionOptions } from '../options.ts';
 import type { Phase } from './phase.ts';
 import { AttemptLists, type Lister } from '../ranges/attempt-lists.ts';
+import { inSlices } from '../ranges/steps.ts';
+import { limits } from '../wire/limits.ts';
 import { Reading, type Reader } from './reading.ts';
 import type { Router } from '../connection/routing.ts';
 import type { Transaction, TransactionParts } from './transaction.ts';
@@ -234,7 +236,10 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   }
 
   #open(): Tx {
-    const fetch = (entries: readonly Entry[]): void => void Reading.start(this.router, Tag.read, this, entries);
+    const fetch = (entries: readonly Entry[]): void => {
+      if (entries.length <= limits.transactionKeysMax) return Reading.start(this.router, Tag.read, this, entries);
+      for (const some of inSlices(entries, limits.transactionKeysMax)) Reading.start(this.router, Tag.read, this, some);
+    };
     this.#lists = new AttemptLists(this, this.#footprint, this.#lists);
     this.#active = this.#setup.create({ footprint: this.#footprint, lists: this.#lists, fetch, draw: this.#draw, run: this });
     return this.#active;
@@ -294,10 +299,13 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   #complete(hooks: Attempt<Tx>): void {
     const phase: Phase = { at: 'completing' };
     this.#phase = phase;
+    this.#footprint.beginHooks();
     const transaction = this.#open();
     this.#caller.runInAsyncScope(() => hooks.runBeforeHooks(transaction)).then(
       () => {
         if (this.#phase !== phase) return;
+        const { tooManyKeys } = this.#footprint;
+        if (tooManyKeys !== undefined) return this.#threw(tooManyKeys);
         this.#endAttempt();
         this.#send();
       },
@@ -333,6 +341,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   #failIfTrue(thrown: unknown): void {
     if (!this.#footprint.hasReads) return this.#reject(thrown);
+    if (!this.#footprint.hasFewReads) return this.#reject(this.#footprint.tooManyKeys);
     const commit = this.#commit('reads');
     this.#phase = { at: 'checking', commit, thrown };
     commit.start();

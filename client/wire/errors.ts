@@ -35,7 +35,7 @@ export const errorCodes = {
     definite: true, retryable: false, advice: 'Use the current definition of the space; dtp commands take it with --definitions.',
   },
   'result-unknown': {
-    definite: false, retryable: false, advice: 'The operation took effect, so do not repeat it; read the key for its current value.',
+    definite: false, retryable: false, advice: 'The operation took effect, so do not repeat it; details.estimate may include other operations. For unique numbers, use tx.next.',
   },
   'operand-unsupported': { definite: true, retryable: false, advice: 'add, min and max need a number or a bigint, of the same kind as the stored value.' },
   'transaction-too-large': { definite: true, retryable: false, advice: 'Split the work over several transactions. One that only reads has no limits with { snapshot: true }.' },

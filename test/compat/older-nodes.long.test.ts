@@ -22,7 +22,7 @@ it('indexes and everyday calls work on nodes of 0.2.0', async () => {
   expect(await db.reindex(user)).toEqual({ rows: 1, added: 0, removed: 0 });
 
   await db.add('n', 2, { expireInMs: 3_600_000 });
-  expect(await db.add('n', 3)).toMatchObject({ value: 5, exact: false, expiresAt: expect.any(Date) });
+  expect(await db.add('n', 3)).toMatchObject({ expiresAt: expect.any(Date) });
   expect(await db.expire('n', null)).toBe(true);
   expect(await db.entry('n')).toEqual({ value: 5, version: expect.any(Number) });
   const expireAt = new Date('2100-01-01');

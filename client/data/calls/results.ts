@@ -1,6 +1,7 @@
 /**
  * The result of `add`, `min` and `max`. The coordinator sends it with the outcome, so the key is not read and nothing
- * conflicts. If that answer is lost, or the coordinator runs 0.2.0, the key is read at the version of the commit.
+ * conflicts. If that answer is lost, the value is unknown. A read at the commit's version gives only an estimate, because the operations
+ * of several callers can share a version.
  */
 import { inspect as inspectInFull } from 'node:util';
 import type { Router } from '../../connection/routing.ts';
@@ -8,13 +9,13 @@ import { inspect } from '../../inspect.ts';
 import { expiryNames, type Expiry } from '../../keys/expiring.ts';
 import { encodeKey, type Key } from '../../keys/keys.ts';
 import { fitsRange } from '../../keys/schema-range.ts';
-import { spaceOf } from '../../keys/space.ts';
+import { copyOfKey, spaceOf } from '../../keys/space.ts';
 import { operationOptionNames, refuseUnknown, type OperationOptions, type WriteOptions } from '../../options.ts';
 import { readAt } from '../../ranges/point-read.ts';
 import { routerOf } from '../../router-of.ts';
 import { GetCall } from '../../transaction/single.ts';
 import type { Bounds } from '../../transaction/operands.ts';
-import { entryOf, type Transaction } from '../../transaction/transaction.ts';
+import { entryOf, type Transaction, type VersionedValue } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Value, Version } from '../../wire/messages/transaction.ts';
 import { kindOf } from '../../wire/values/value-kinds.ts';
@@ -25,14 +26,12 @@ import { writeInOrder } from './write-order.ts';
 
 /** What the `add`, `min` and `max` calls of a transaction left in a key. */
 export interface OperationResult<N> {
-  /** The key's value after the operations. */
+  /** The key's value after the operations. If the coordinator's answer was lost, reading it throws `result-unknown`. */
   readonly value: N;
   /** The commit timestamp. */
   readonly version: number;
   /** Undefined if the key has no expiry. */
   readonly expiresAt: Date | undefined;
-  /** False if the value was read afterwards. It may then include other operations that were committed with the same version. */
-  readonly exact: boolean;
 }
 
 export interface AddOptions<N extends number | bigint> extends Bounds<N>, Expiry, WriteOptions {}
@@ -46,31 +45,13 @@ const addOptionNames = { min: true, max: true, ...expiryNames, ...operationOptio
 const promised = new WeakMap<object, Map<unknown, Key>>();
 
 /** The properties of the returned object throw until the transaction has committed. */
-export function resultAfterCommit<N>(router: Router, tx: Transaction, key: Key): OperationResult<N> {
-  const encoded = encodeKey(key);
+export function resultAfterCommit<N>(router: Router, tx: Transaction, given: Key): OperationResult<N> {
+  const key = copyOfKey(given);
   const attempt = tx.attempt();
-  tx.wantResult(key);
-  let state: OperationResult<N> | (() => DtpError) = () =>
-    new DtpError('invalid-argument', `The result for ${inspect(key)} is known only after its attempt has committed.`, {
-      key,
-    });
-  attempt.afterOutcome(async (outcome) => {
-    if (outcome.kind !== 'committed') return;
-    const version = outcome.version as number;
-    const sent = outcome.results?.get(encoded);
-    state = () => lostResult(key, version);
-    try {
-      const timeoutMs = Math.max(1, Math.floor(attempt.remainingMs));
-      const value = sent ?? (await valueAt(router, key, version, { timeoutMs }));
-      const entry = entryOf(key, version, value);
-      if (typeof entry?.value === 'number' || typeof entry?.value === 'bigint')
-        state = { value: entry.value as N, version, expiresAt: entry.expiresAt, exact: sent !== undefined };
-    } catch (cause) {
-      state = () => lostResult(key, version, { cause });
-    }
-  });
+  let state: OperationResult<N> | undefined;
+  const tooEarly = (): string => `The result for ${inspect(key)} is known only after its attempt has committed.`;
   const known = (): OperationResult<N> => {
-    if (typeof state === 'function') throw state();
+    if (state === undefined) throw new DtpError('invalid-argument', tooEarly(), { key });
     return state;
   };
   const result: OperationResult<N> = {
@@ -83,14 +64,36 @@ export function resultAfterCommit<N>(router: Router, tx: Transaction, key: Key):
     get expiresAt() {
       return known().expiresAt;
     },
-    get exact() {
-      return known().exact;
-    },
   };
+  afterCommit<N>(router, tx, key, (found) => {
+    state = found;
+    for (const name of ['value', 'expiresAt'])
+      Object.defineProperty(result, name, { enumerable: Object.keys(found).includes(name) });
+  });
   promised.set(attempt, (promised.get(attempt) ?? new Map<unknown, Key>()).set(result, key));
   // Getters would be printed as [Getter].
-  const print = (): unknown => (typeof state === 'function' ? `[${state().message}]` : state);
-  return Object.defineProperty(result, inspectInFull.custom, { value: print });
+  return Object.defineProperty(result, inspectInFull.custom, { value: () => state ?? `[${tooEarly()}]` });
+}
+
+/** Reports at once what is known, and again with an estimate, because the call's deadline may end it before that arrives. */
+function afterCommit<N>(router: Router, tx: Transaction, key: Key, report: (result: OperationResult<N>) => void): void {
+  const attempt = tx.attempt();
+  tx.wantResult(key);
+  attempt.afterOutcome(async (outcome) => {
+    if (outcome.kind !== 'committed') return;
+    const version = outcome.version as number;
+    const sent = outcome.results?.get(encodeKey(key));
+    if (sent === undefined) report(lostResult(key, version));
+    try {
+      const timeoutMs = Math.max(1, Math.floor(attempt.remainingMs));
+      const entry = entryOf(key, version, sent ?? (await valueAt(router, key, version, { timeoutMs })));
+      if (typeof entry?.value !== 'number' && typeof entry?.value !== 'bigint') report(lostResult(key, version));
+      else if (sent === undefined) report(lostResult(key, version, entry));
+      else report({ value: entry.value as N, version, expiresAt: entry.expiresAt });
+    } catch (cause) {
+      report(lostResult(key, version, undefined, { cause }));
+    }
+  });
 }
 
 /**
@@ -102,7 +105,7 @@ export async function withPredictedResults(tx: Transaction, given: unknown): Pro
   if (keys === undefined) return given;
   const replace = async (value: unknown, ancestors: readonly unknown[]): Promise<unknown> => {
     const key = keys.get(value);
-    if (key !== undefined) return { value: entryOf(key, 0, await tx.pendingValue(key))?.value, exact: true };
+    if (key !== undefined) return { value: entryOf(key, 0, await tx.pendingValue(key))?.value };
     if (typeof value !== 'object' || value === null || ancestors.includes(value)) return value;
     const inner = <T>(items: Iterable<T>): Promise<T[]> =>
       Promise.all([...items].map((item) => replace(item, [...ancestors, value]) as Promise<T>));
@@ -124,12 +127,13 @@ export async function add<N extends number | bigint>(
   refuseUnknown(options, addOptionNames, 'the options of add');
   const { min, max, expireInMs, expireAt } = options;
   const bounds = { min, max, expireInMs, expireAt: copyOfValue(expireAt) };
-  const operate = (tx: Transaction, own: Key): OperationResult<Widened<N>> => {
+  let result: OperationResult<Widened<N>> | undefined;
+  const operate = (tx: Transaction, own: Key): void => {
     tx.add(own, delta, bounds);
-    return resultAfterCommit(routerOf(db), tx, own);
+    afterCommit<Widened<N>>(routerOf(db), tx, own, (found) => (result = found));
   };
-  const result = await writeInOrder(db, key, operate, options, readsBeforeAdding(key, delta) ? undefined : 'add');
-  return { ...result };
+  await writeInOrder(db, key, operate, options, readsBeforeAdding(key, delta) ? undefined : 'add');
+  return result as OperationResult<Widened<N>>;
 }
 
 function readsBeforeAdding(key: Key, delta: unknown): boolean {
@@ -144,7 +148,17 @@ async function valueAt(router: Router, key: Key, version: Version, options: Oper
   return (await readAt(router, encodeKey(key), { at: version, line: null }, options)).value;
 }
 
-function lostResult(key: Key, version: number, options?: ErrorOptions): DtpError {
-  const message = `The operation on ${inspect(key)} was committed, but its result could not be obtained.`;
-  return new DtpError('result-unknown', message, { key, version }, options);
+/** What is unknown throws. It is not enumerable, so that a caller who only logs, copies or stores the result does not fail. */
+function lostResult<N>(
+  key: Key,
+  version: number,
+  read?: VersionedValue<unknown>,
+  options?: ErrorOptions,
+): OperationResult<N> {
+  const get = (): never => {
+    const message = `The operation on ${inspect(key)} was committed, but its result could not be obtained.`;
+    throw new DtpError('result-unknown', message, { key, version, ...(read && { estimate: read.value }) }, options);
+  };
+  const expiresAt = read === undefined ? { get } : { value: read.expiresAt, enumerable: true };
+  return Object.defineProperties({ version }, { value: { get }, expiresAt }) as OperationResult<N>;
 }

@@ -1,13 +1,17 @@
 /** Results of operations, conditional writes, expiry changes, pages, follow and changing schemas. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
+import { RateLimitStore } from '../../../client/adapters/express-rate-limit.ts';
 import { Peer } from '../../../client/connection/peer.ts';
 import { limits, space } from '../../../client/index.ts';
+import { GetCall } from '../../../client/transaction/single.ts';
 import { simulate } from '../../../node/testing/index.ts';
 import { apiNodes } from '../../nodes.ts';
 
 const run = (fn, options = {}) => simulate({ nodes: apiNodes, ...options }, fn);
 const onThreeNodes = (fn) => run(fn, { nodes: 3 });
+const estimated = (estimate) =>
+  expect.objectContaining({ code: 'result-unknown', details: expect.objectContaining({ estimate }) });
 const ids = (rows) => rows.map(({ key }) => key[1]);
 const upTo = (n) => Array.from({ length: n }, (_, i) => i + 1);
 
@@ -19,7 +23,7 @@ describe('the result of an operation', () => {
       expect(results.map(({ value }) => value).sort((a, b) => a - b)).toEqual(upTo(40));
       expect(new Set(results.map(({ version }) => version)).size).toBeLessThan(40);
       const { expiresAt } = await db.entry('n');
-      for (const result of results) expect(result).toMatchObject({ exact: true, expiresAt });
+      for (const result of results) expect(result).toMatchObject({ expiresAt });
       expect(db.stats.retries + other.stats.retries).toBe(0);
       await expect(db.add('n', 1, { max: 40 })).rejects.toMatchObject({ code: 'bound-crossed' });
     });
@@ -40,17 +44,44 @@ describe('the result of an operation', () => {
     });
   });
 
-  it('is read afterwards if the coordinator dies', async () => {
+  it('is only estimated if the coordinator dies', async () => {
     await onThreeNodes(async ({ db, cluster }) => {
       await db.add('n', 1);
       const killed = cluster.crashAt(cluster.replicasOf('n')[0], 'send committed');
-      expect(await db.add('n', 1)).toMatchObject({ value: 2, exact: false });
+      const result = await db.add('n', 1);
+      expect(() => result.value).toThrow(estimated(2));
+      await db.set('stored', result);
+      expect(await db.get('stored')).toStrictEqual({ version: expect.any(Number), expiresAt: undefined });
       await killed;
       expect(await db.get('n')).toBe(2);
     });
   });
 
-  it('is read at its own version if the key has changed again meanwhile', async () => {
+  it('fails no caller that ignores it, even if the key cannot be read either', async () => {
+    await onThreeNodes(async ({ db, cluster }) => {
+      await db.add('n', 1);
+      const reads = vi.spyOn(GetCall.prototype, 'begin').mockRejectedValue(new Error('no read'));
+      onTestFinished(() => reads.mockRestore());
+      const killed = cluster.crashAt(cluster.replicasOf('n')[0], 'send committed');
+      const result = await db.transaction((tx) => (tx.add('n', 1), tx.result('n')));
+      await killed;
+      expect(JSON.parse(JSON.stringify(result))).toEqual({ version: result.version });
+      expect(() => result.value).toThrow(expect.objectContaining({ code: 'result-unknown', definite: false }));
+    });
+  });
+
+  it('is estimated for the rate limiter', async () => {
+    await onThreeNodes(async ({ db, cluster }) => {
+      const store = new RateLimitStore(db, { prefix: 'hits' });
+      await store.increment('ann');
+      const [{ key }] = await db.list(['hits']).toArray();
+      const killed = cluster.crashAt(cluster.replicasOf(key)[0], 'send committed');
+      expect(await store.increment('ann')).toEqual({ totalHits: 2, resetTime: expect.any(Date) });
+      await killed;
+    });
+  });
+
+  it('is estimated at its own version if the key has changed again meanwhile', async () => {
     await onThreeNodes(async ({ db, cluster }) => {
       const other = await cluster.connect();
       await db.add('n', 1);
@@ -61,7 +92,7 @@ describe('the result of an operation', () => {
       const result = db.add('n', 1, { timeoutMs: 60_000 });
       await killed;
       expect(await other.add('n', 10)).toMatchObject({ value: 12 });
-      expect(await result).toMatchObject({ value: 2, exact: false });
+      await expect(result.then(({ value }) => value)).rejects.toEqual(estimated(2));
     });
   });
 });

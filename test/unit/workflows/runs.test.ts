@@ -77,7 +77,7 @@ it('retries a step that times out, and undoes it only with undoOnFailure', () =>
       ...compensated('The step "b" did not finish within timeoutMs (100).'),
       possibleUndos: ['a'],
     });
-    expect(calls).toEqual([1, 2, 1, 2, ['b', undefined], ['count', { value: 5, exact: true }]]);
+    expect(calls).toEqual([1, 2, 1, 2, ['b', undefined], ['count', { value: 5 }]]);
   }));
 
 it('stores, orders and deduplicates signals, also across restarts', () =>
