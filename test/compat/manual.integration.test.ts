@@ -110,7 +110,12 @@ async function run(packageDirectory, chosen, { from = undefined, level = 6, loca
 const outputsOnPages = (chosen) => Object.fromEntries(chosen.map(({ name, output }) => [name, output]));
 
 function expectOutputs(stage: Stage, outputs: Record<string, string>, former: Record<string, string>): void {
-  const expected = { ...former };
+  const expected: Record<string, unknown> = {};
+  for (const [name, text] of Object.entries(former)) {
+    // A warning need not be repeated.
+    const gone = text.match(/^warning .*\n/gm)?.filter((warning) => !outputs[name].includes(warning)) ?? [];
+    expected[name] = gone.reduce((rest, warning) => rest.replace(warning, ''), text);
+  }
   for (const { example, prints } of exceptions.filter(({ stages }) => stages.includes(stage))) {
     expect(former[example]).not.toContain(prints);
     expected[example] = expect.stringContaining(prints);
@@ -140,9 +145,7 @@ describe.concurrent('on a directory that 0.7.0 has filled', { timeout: 300_000 }
     const { folder, outputs } = await run(release.directory, filled);
     expect(outputs).toEqual(outputsOnPages(filled));
     const again = await run(release.directory, filled, { from: folder });
-    // A warning need not be repeated.
-    const entries = Object.entries(again.outputs).map(([name, text]) => [name, text.replace(/^warning .*\n/gm, '')]);
-    return { from: folder, former: Object.fromEntries(entries) };
+    return { from: folder, former: again.outputs };
   }
 
   it.each([6, 7] as const)('at level %i', async (level) => {
