@@ -92,7 +92,7 @@ it.each(['all.jsonl', 'all.csv'])('%s is imported', async (name) => {
     export const { order, tenantOrder } = ordersOf({ space, tenant }, 2);
     export const { customer, member, note } = unversionedOf({ space, tenant });`);
   const imported = await defined('import', recorded(name), '--schema-version', '1');
-  expect(imported, imported.stderr).toMatchObject({ code: 0 });
+  expect(imported).toMatchObject({ code: 0 });
   await expectCustomers(present, db);
   await expectOrders(present, db);
 });

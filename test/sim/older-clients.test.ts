@@ -1,4 +1,5 @@
 /** The rise to level 7 waits for clients of level 6, which spaces may refuse from then on. */
+import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import { describeUpgrade } from '../../client/diagnosis/upgrade-text.ts';
 import { upgradeIn } from '../../client/index.ts';
@@ -54,12 +55,12 @@ class Stage {
   async run(release: ReleaseName, main: (client: Client) => Promise<unknown>): Promise<void> {
     const name = this.start(release, main);
     await this.world.until(() => !this.cluster.isWorking(name) || this.cluster.failures.length > 0, 60_000);
-    expect([this.cluster.failures, this.cluster.isWorking(name)]).toEqual([[], false]);
+    assert.deepEqual([this.cluster.failures, this.cluster.isWorking(name)], [[], false]);
   }
 
   async levelAfter(share: number): Promise<number> {
     await this.world.runFor(share * settleMs);
-    expect(this.cluster.failures).toEqual([]);
+    assert.deepEqual(this.cluster.failures, []);
     return this.level;
   }
 }

@@ -25,7 +25,7 @@ const [migrated] = await db.migrate([next]);
 assert.deepEqual([migrated.version, migrated.rows, migrated.built], [2, 2, ['shop']]);
 
 const approval = dtp.workflow('approval', (wf) => wf.step('ask', () => 'yes'));
-const worker = db.work(approval, { outageMs: 60_000 });
+const worker = db.runWorkflow(approval, { outageMs: 60_000 });
 await db.startWorkflow(approval, undefined, { id: 'first' });
 const { status } = await db.workflowResult(approval, 'first');
 await worker.stop();
