@@ -262,14 +262,18 @@ function allRowsOf(
   }
 }
 
-/** The last part of an entry in an index that is not unique: the key of its row, as bytes. */
-const rowPart = /^\x01(?:[^\0]|\0\xff)*\0$/;
+/** Whether the key has just one part from `start` on, which is bytes. Within that, FF follows each zero. */
+function endsWithBytes(key: EncodedKey, start: number): boolean {
+  let end = key.indexOf('\0', start);
+  while (end >= 0 && key[end + 1] === '\xff') end = key.indexOf('\0', end + 2);
+  return key[start] === '\x01' && end === key.length - 1;
+}
 
 /** Whether the lookup has given the whole value of each entry. No two such entries belong to one row. */
 function areOfWholeValue({ index, prefix }: LookupDefinition, entries: PackedRows): boolean {
   for (const reader = new RowReader(entries); reader.hasRow; reader.advance()) {
-    const rest = reader.key.slice(prefix.length);
-    if (index.isUnique ? rest !== '' : !rowPart.test(rest)) return false;
+    const { key } = reader;
+    if (index.isUnique ? key !== prefix : !endsWithBytes(key, prefix.length)) return false;
   }
   return true;
 }
