@@ -105,7 +105,8 @@ export function rowOfEntry(
 function mismatchError({ label, space, name }: Index, row: EncodedKey): DtpError {
   const key = decodeParts(row);
   const advice = 'If the index function or the schema has changed, raise the version, and call db.migrate(space).';
-  const message = `The ${label} lacks the values that this definition gives the row ${inspect(key)}, so a lookup could miss rows. ${advice}`;
+  const problem = `The ${label} lacks the values that this definition gives the row ${inspect(key)}`;
+  const message = `${problem}, so a lookup could miss rows. ${advice}`;
   return new DtpError('index-not-built', message, { space, index: name, key, advice });
 }
 

@@ -146,14 +146,11 @@ it('deleteAll takes a row with 999 entries, unless it has stopped matching', () 
 
     await db.set(wide(1), { tags: upTo(999) });
     const transaction = db.transaction.bind(db);
-    let failures = 0;
-    // Steps of 100, 50, 25, 12, 6, 3 and 1 rows are too large.
-    vi.spyOn(db, 'transaction').mockImplementation((fn, options) =>
-      transaction(fn, options).catch(async (error: unknown) => {
-        if (++failures === 7) await db.set(wide(1), { tags: [0] });
-        throw error;
-      }),
-    );
+    vi.spyOn(db, 'transaction').mockImplementationOnce(async (fn, options) => {
+      const result = await transaction(fn, options);
+      await db.set(wide(1), { tags: [0] });
+      return result;
+    });
     expect(await db.deleteAll(wide.by.tag.equals(5))).toBe(0);
     expect(await db.get(wide(1))).toEqual({ tags: [0] });
   }));
