@@ -111,7 +111,7 @@ describe.each([6, 7].flatMap((level) => ['user', 'org/user'].map((name) => [leve
 
     it('0.7.0 works beside a higher version, until that is in force', () =>
       runAfter(old, first, async ({ start, founder }) => {
-        const next = await start(present, changes['a higher number']);
+        const next = await start(present, { version: 2, by, migrations: { 2: { keepsIndexes } } });
         for (const each of [next, founder, next]) await each.expectToWork();
         await next.migrate();
         await expect(founder.insert()).rejects.toMatchObject(outdated());

@@ -26,7 +26,7 @@ assert.deepEqual([migrated.version, migrated.rows, migrated.built], [2, 2, ['sho
 
 const approval = dtp.workflow('approval', (wf) => wf.step('ask', () => 'yes'));
 const worker = db.runWorkflow(approval, { outageMs: 60_000 });
-await db.startWorkflow(approval, undefined, { id: 'first' });
+await db.transaction((tx) => tx.startWorkflow(approval, null, { id: 'first' }));
 const { status } = await db.workflowResult(approval, 'first');
 await worker.stop();
 const { runs } = await db.workflows.page({ workflow: approval, status, limit: 10 });
