@@ -13,7 +13,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
 import { underClaim } from '../spaces/claims.ts';
 import { knownEntriesOf } from './entries.ts';
-import { setState, stateIn, type IndexState } from './states.ts';
+import { setState, stateIn, type BuiltState, type IndexState } from './states.ts';
 import { trustWaitMs } from './trust.ts';
 import { deleteEntries } from './unique.ts';
 
@@ -28,27 +28,28 @@ export interface WideRow {
 const entriesPerStep = 300;
 const untilDeadline = { maxAttempts: Number.MAX_SAFE_INTEGER };
 
+const isClean = (state: IndexState): state is BuiltState & { isClean: true } => state.kind === 'built' && state.isClean;
+
 export async function deleteAfterCommit(db: Handle<unknown>, tx: Transaction, wide: WideRow): Promise<void> {
   const { space, claim, row, obsolete } = wide;
   const claimed = { name: space.name, claim };
   const indexes = [...new Set(obsolete.map(([, { index }]) => index))];
   // Only these are ever counted by their entries.
   const counted = claim > 0 && space.tenant === undefined ? indexes.filter(({ isOfTable }) => !isOfTable) : [];
-  // It always writes the state, by which a pass that is under way sees that it must not mark the index as clean.
-  const markStale = (step: Transaction): Promise<IndexState[]> =>
-    Promise.all(
-      counted.map(async ({ name }) => {
-        const state = await stateIn(step, space.name, name);
-        const stale = state.kind === 'built' ? { ...state, isClean: false } : state;
-        setState(step, space.name, name, stale.kind === 'absent' ? { kind: 'dropping' } : stale);
-        return state;
-      }),
-    );
+  const statesIn = (step: Transaction): Promise<(readonly [string, IndexState])[]> =>
+    Promise.all(counted.map(async ({ name }) => [name, await stateIn(step, space.name, name)] as const));
+  const markStale = async (step: Transaction): Promise<void> => {
+    for (const [name, state] of await statesIn(step))
+      if (isClean(state)) setState(step, space.name, name, { ...state, isClean: false });
+  };
   if (counted.length > 0) {
     await underClaim(db, claimed, markStale, untilDeadline);
     await pause(routerOf(db).environment, trustWaitMs);
-    if ((await markStale(tx)).some((state) => state.kind === 'built' && state.isClean))
-      return tx.attempt().retry(new Error('An index was checked during the deletion of a wide row.'));
+  }
+  for (const [name, state] of await statesIn(tx)) {
+    if (isClean(state)) return tx.attempt().retry(new Error(`The index ${name} was checked meanwhile.`));
+    // By this write, a pass that is under way sees that it must not mark the index as clean.
+    setState(tx, space.name, name, state.kind === 'absent' ? { kind: 'dropping' } : state);
   }
   tx.attempt().afterOutcome(async ({ kind }) => {
     for (const some of kind === 'committed' ? inSlices(obsolete, entriesPerStep) : []) {

@@ -215,17 +215,15 @@ export class SpaceChecks {
     const inForce = rule?.record.version ?? 0;
     const lead = rule === undefined || inForce === 0 ? 0 : compareClaim(claimOf(commit, rule), rule.record);
     if (lead > 0) answers.failed(commit, 'not-ready', 'this node does not know that schema version yet');
-    else if (lead < 0 && (commit.client.level as number) < (rule?.record.writerLevel ?? 0)) {
-      const { name } = rule as SpaceRule;
-      const problem = `A client of 0.7.0 or earlier cannot maintain the indexes of space "${name}". Upgrade dtp-cluster in this program.`;
-      // With the reason `claim`, that client would read the record and try again.
-      this.#refuse(commit, problem, { space: name, reason: 'table', key });
-    } else if (lead < 0) {
-      const { name } = rule as SpaceRule;
-      const problem =
-        `Schema version ${inForce} of space "${name}" is in force, so its ${isIndexKey(key) ? 'indexes' : 'rows'} ` +
-        'cannot be written through a plain key, an older definition or an older client.';
-      this.#refuse(commit, `${problem} ${remedy}`, { space: name, reason: 'claim', key });
+    else if (lead < 0) {
+      const { name, record } = rule as SpaceRule;
+      const isTooOld = (commit.client.level as number) < (record.writerLevel ?? 0);
+      const problem = isTooOld
+        ? `A client of 0.7.0 or earlier cannot maintain the indexes of space "${name}". Upgrade dtp-cluster in this program.`
+        : `Schema version ${inForce} of space "${name}" is in force, so its ${isIndexKey(key) ? 'indexes' : 'rows'} ` +
+          `cannot be written through a plain key, an older definition or an older client. ${remedy}`;
+      // After the reason `claim`, an old client would read the record and try again.
+      this.#refuse(commit, problem, { space: name, reason: isTooOld ? 'table' : 'claim', key });
     } else if ((rowVersion ?? 1) > (rule?.record.newestRow ?? 1) && spaceIdOfKey(key) !== undefined)
       answers.failed(
         commit,

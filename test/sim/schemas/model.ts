@@ -1,6 +1,6 @@
 /** What the rows must be, and which calls may be refused. It is plain data and knows nothing of the product. */
 import { isDeepStrictEqual } from 'node:util';
-import { indexFunctions, scale, type IndexShape, type Level, type Program, type Row } from './programs.ts';
+import { declared, indexFunctions, scale, type IndexShape, type Level, type Program, type Row } from './programs.ts';
 
 export interface Stored<V> {
   /** A migration may have raised it to the version in force, which changes no result. */
@@ -91,7 +91,8 @@ export class Model {
   keeps(name: string, a: number, b: number): boolean {
     const shape = this.program(Math.min(a, b)).shape.indexes[name];
     const isSame = (step: Program): boolean =>
-      isDeepStrictEqual(step.shape.indexes[name], shape) && (step.convert === undefined || step.kept.includes(name));
+      isDeepStrictEqual(step.shape.indexes[name], shape) &&
+      (step.kept.includes(name) || (step.convert === undefined && (shape as IndexShape).of in declared));
     return shape !== undefined && this.between(a, b).every(isSame);
   }
 
@@ -100,6 +101,20 @@ export class Model {
     const lacks = ({ version, shape }: Program): boolean =>
       Object.keys(shape.indexes).some((name) => !this.keeps(name, version, writer));
     return this.programs.slice(finished - 1, writer - 1).some(lacks);
+  }
+
+  /** Whether a unique index of the program may be incomplete. */
+  mayLackUnique(writer: number, finished: number): boolean {
+    const [from, to] = [Math.min(writer, finished), Math.max(writer, this.begun)];
+    return Object.entries(this.program(writer).shape.indexes).some(
+      ([name, { unique }]) => unique && !this.keeps(name, from, to),
+    );
+  }
+
+  /** Whether the program has a unique index of stamps, and no version that can have been in force since `finished` has one. */
+  lacksUniqueStamps(writer: number, finished: number): boolean {
+    const has = ({ shape }: Program): boolean => shape.indexes['stamp']?.unique === true;
+    return has(this.program(writer)) && !this.programs.slice(finished - 1, this.begun).some(has);
   }
 
   valuesOf({ of }: IndexShape, row: Row): unknown[] {

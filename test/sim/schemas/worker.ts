@@ -236,7 +236,13 @@ export class Worker {
         this.#mayRefuse(program, finished) || model.isTooNew(old, version) || hasUnknownTags || isUnfit,
       'value-invalid': () => isUnfit,
       'unique-violation': () => true,
+      'index-not-built': () => model.mayLackUnique(version, finished),
       done: (given) => {
+        const isNewStamp = program.client === presentClient && given['stamp'] !== old?.value['stamp'];
+        if (isNewStamp && model.lacksUniqueStamps(version, finished))
+          throw new Finding(
+            `unchecked-value: version ${version} has given ${id} a value in an index that is not built`,
+          );
         const row = model.isTooNew(old, version) || version < finished ? undefined : model.written(version, old, given);
         if (row === undefined) throw new Finding(`outdated-write: version ${version} has overwritten ${inspect(old)}`);
         model.tickets.set(id, row);
@@ -298,7 +304,7 @@ export class Worker {
       amount: random.below(3),
       status: random.pick(statuses),
       ...(random.chance(0.7) && { [person]: stamp }),
-      meta: { note: stamp, ...fieldsAt('meta') },
+      meta: { note: stamp, ...(random.chance(0.5) && { rank: random.below(2) }), ...fieldsAt('meta') },
       tags: Array.from({ length: random.below(3) }, () => ({ label: random.pick(['a', 'b']), ...fieldsAt('tags') })),
       ...fieldsAt('top'),
     };

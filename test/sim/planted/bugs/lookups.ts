@@ -5,7 +5,7 @@ import type { Trial } from '../hunt-run.ts';
 const page = 'node/ranges/lookup-page.ts';
 const lookup = 'client/data/indexes/lookup.ts';
 const point = 'node/ranges/unique-entry.ts';
-const unchanged = 'client/data/indexes/unchanged-entries.ts';
+const unchanged = 'client/data/indexes/maintenance.ts';
 
 const inTrial =
   (trial: Trial) =>
@@ -41,8 +41,8 @@ export const lookupBugs: readonly PlantedBug[] = [
   ]),
   scripted('lookup-entry-keeps-expiry', 'An update that changes the expiry leaves the entries alone.', [
     unchanged,
-    '!keepsExpiry($before, $value)',
-    'false',
+    '$isExact && keepsExpiry($before, $value)',
+    '$isExact && $value !== null',
   ]),
   scripted('lookup-misses-rows', 'The timestamp of a page does not cover its rows.', [
     page,
@@ -76,7 +76,7 @@ export const lookupBugs: readonly PlantedBug[] = [
   ]),
   scripted('lookup-counts-leftovers', 'A count includes the entries of rows that were deleted without a version.', [
     lookup,
-    '$trust.state.isClean !== true',
+    '!$trust.state.isClean',
     'false',
   ]),
   scripted('lookup-counts-expired', 'A count includes an entry whose row has expired.', [
@@ -101,7 +101,7 @@ export const lookupBugs: readonly PlantedBug[] = [
   ]),
   scripted('lookup-passes-held-row', 'A joined transaction holds a row without its entries.', [
     unchanged,
-    '!joinedAttempts.has($attempt)',
+    '!joinedAttempts.has($tx.attempt())',
     'true',
   ]),
   scripted('lookup-first-expired', 'A point read returns a row that has expired.', [
