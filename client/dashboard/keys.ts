@@ -48,7 +48,7 @@ export async function firstMatch(
   for (const [index, selector] of selectors.entries()) {
     if (chosen !== undefined && Number(chosen) !== index) continue;
     try {
-      const { rows, next, previous } = await db.page(selector, { ...options, cursor: position, at: 'now' });
+      const { rows, next, previous } = await db.page(selector, { ...options, cursor: position });
       const marked = (each: string | undefined): string | null => (each === undefined ? null : `${index}:${each}`);
       if (rows.length > 0 || chosen !== undefined) return { rows, next: marked(next), previous: marked(previous) };
       isAllowed = true;

@@ -25,15 +25,18 @@ export function decodeParts(encoded: EncodedKey): KeyPart[] {
 export class KeyDecoder {
   #encodedFamily: Uint8Array | null = null;
   #family: readonly PlainPart[] = [];
+  /** Bytes cannot be frozen, so each key gets its own. */
+  #hasBytes = false;
   /** A reused buffer, copied at its exact length: an array grown by pushing has capacity for 17 parts. */
   readonly #parts: KeyPart[] = [];
 
   decode(encoded: EncodedKey): KeyPart[] {
     if (codeAt(encoded, 0) !== partCode.nested) return this.#read(encoded, 0, 0);
-    if (this.#encodedFamily === null || !beginsWith(encoded, this.#encodedFamily)) {
+    if (this.#encodedFamily === null || this.#hasBytes || !beginsWith(encoded, this.#encodedFamily)) {
       const family = familyOf(encoded);
       if (family === null) throw noKey(encoded);
       this.#family = Object.freeze(this.#readFamily(family.slice(0, -1)) as PlainPart[]);
+      this.#hasBytes = this.#family.some((part) => typeof part === 'object');
       this.#encodedFamily = Buffer.from(family, 'latin1');
     }
     this.#parts[0] = this.#family;

@@ -9,10 +9,10 @@ import { limits } from '../wire/limits.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import { isFeatureKey } from '../wire/placement/feature-range.ts';
 import { dueMsOf } from '../wire/values/expiry.ts';
+import { presentLagMs } from './expired.ts';
 import { HistoryHold, requestHold } from './history-hold.ts';
 import { present, type Moment } from './instant.ts';
 import type { Ask } from './page-call.ts';
-import { presentLagMs } from './pages.ts';
 import { readMany } from './read-many.ts';
 
 /** An attempt that has read more keys cannot commit. */

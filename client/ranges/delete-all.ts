@@ -60,10 +60,6 @@ const optionNames: Record<keyof DeleteAllOptions, true> = {
   signal: true,
   protocol: true,
 };
-const conditionGroups = [
-  ['prefix', 'startsWith'],
-  ['start', 'after', 'end', 'through'],
-];
 /** Kept small, because a transaction that needs one key of a batch waits for the whole batch. */
 const stepKeysMax = 500;
 const batchesAtOnce = 4;
@@ -117,7 +113,8 @@ export async function deleteAll(
   };
   const deletePages = async (): Promise<number> => {
     for (let keysMax = stepKeysMax; !pager.isDone; keysMax *= windowGrowth) {
-      const rows = inTableOrder(await nextRows(pager, keysMax, keepsValues), router.view.partitions, ({ key }) => key);
+      const listed = await nextRows(pager, selection, keysMax, keepsValues);
+      const rows = inTableOrder(listed, router.view.partitions, ({ key }) => key);
       refuseErasures(rows, everything && familyOf(range.from) === familyOf(range.to) ? familyOf(range.from) : null);
       await inParallel(inSlices(rows, batchKeys), batchesAtOnce, (batch) => inHalves(batch, deleteSome));
     }
@@ -132,6 +129,15 @@ export function deletionProgress(deleted: number, uncertain = 0): Progress {
   return { hasChanged: deleted + uncertain > 0, summary, counts: { deleted } };
 }
 
+/** A program that empties the plain keys of a space may not mean its families too. */
+function refuseFamilies({ space, bounds }: Selection, lastKey = ''): void {
+  if ([lastKey, ...bounds.map(([, key]) => key)].every((key) => familyOf(key) === null)) return;
+  const message =
+    `selector: the space ${inspect(space?.name)} has families. Nothing was deleted. ` +
+    'Pass space.all to delete them too, or space.prefix() to delete only the plain keys.';
+  throw new DtpError('invalid-argument', message, { argument: 'selector', space: space?.name });
+}
+
 /** Deleting its mark opens an erased tenant to late writers. `confirmed` is the one tenant for which the caller wants that. */
 function refuseErasures(rows: readonly Listed[], confirmed: EncodedKey | null): void {
   const mark = rows.find(({ key }) => isErasureKey(key) && familyOf(key) !== confirmed)?.key;
@@ -142,33 +148,32 @@ function refuseErasures(rows: readonly Listed[], confirmed: EncodedKey | null): 
   throw new DtpError('tenant-erased', message, { tenant, advice });
 }
 
-/** A variable that is accidentally undefined must not widen the range. One of several bounds may be left open. */
+/** A variable that is accidentally undefined must not widen the range. */
 function refuseMissingValues(selector: Selector): void {
-  const conditions: [string, unknown][] = Object.entries(selector);
-  for (const group of conditionGroups) {
-    const named = conditions.filter(([name]) => group.includes(name));
-    if (named.length === 0 || named.some(([, value]) => value !== undefined)) continue;
-    const message =
-      `selector: no value for ${named.map(([name]) => name).join(' or ')}. Nothing was deleted. ` +
-      'To delete without that condition, leave it out, or add { everything: true }.';
-    throw new DtpError('invalid-argument', message, { argument: 'selector', value: selector });
-  }
+  const missing = Object.entries(selector).filter(([, value]) => value === undefined);
+  if (missing.length === 0) return;
+  const message =
+    `selector: no value for ${missing.map(([name]) => name).join(' or ')}. Nothing was deleted. ` +
+    'To delete without that condition, leave it out, or add { everything: true }.';
+  throw new DtpError('invalid-argument', message, { argument: 'selector', value: selector });
 }
 
 export async function countDeletable(router: Router, selector: Selector, calls: WriteOptions): Promise<number> {
-  const pager = pagerOf(router, select(selector, router.view.partitions), calls);
+  const selection = select(selector, router.view.partitions);
+  const pager = pagerOf(router, selection, calls);
   let count = 0;
-  while (!pager.isDone) count += (await nextRows(pager, limits.pageRowsMax, false)).length;
+  while (!pager.isDone) count += (await nextRows(pager, selection, limits.pageRowsMax, false)).length;
   return count;
 }
 
 /** Only its value shows that a key is a sequence. Features have none. */
-function pagerOf(router: Router, { range, gap }: Selection, calls: WriteOptions): Pager {
-  const flags = isFeatureKey(range.from) ? RangeFlag.keysOnly : 0;
+function pagerOf(router: Router, { range, gap, isBareSpace }: Selection, calls: WriteOptions): Pager {
+  // In reverse, families come first. So the first rows of a bare space show whether it has any.
+  const flags = (isFeatureKey(range.from) ? RangeFlag.keysOnly : 0) | (isBareSpace === true ? RangeFlag.reverse : 0);
   return new Pager(router, asking(router, calls), { range, gap, moment: present, flags });
 }
 
-async function nextRows(pager: Pager, rowsMax: number, keepsValues: boolean): Promise<Listed[]> {
+async function nextRows(pager: Pager, selection: Selection, rowsMax: number, keepsValues: boolean): Promise<Listed[]> {
   const rows: Listed[] = [];
   for (let bytes = 0; !pager.isDone && rows.length < rowsMax && bytes < windowBytesMax;) {
     pager.moment = present;
@@ -181,6 +186,7 @@ async function nextRows(pager: Pager, rowsMax: number, keepsValues: boolean): Pr
       bytes += rowOverheadBytes + key.length + (value?.length ?? 0);
     }
   }
+  if (selection.isBareSpace === true) refuseFamilies(selection, rows[0]?.key);
   return rows;
 }
 

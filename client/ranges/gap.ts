@@ -7,8 +7,10 @@ import type { Cell, PackedRows } from '../wire/messages/range-messages.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 
 export interface Gap extends Span {
-  /** The gap holds keys of the application, which the caller may have no right to read. */
+  /** The gap lies between the plain keys and the families of a space. The caller may have no right to read it. */
   readonly hasUserKeys: boolean;
+  /** The selector is a bare space, so a caller may lack the right to read its families. */
+  readonly isOfBareSpace?: boolean;
   /** If set, the gap's own span is empty, and the selector excludes all keys outside these spans. */
   readonly between?: Spans;
 }

@@ -14,6 +14,9 @@ export type Page = Omit<Fields<Ranged>, 'request'> & {
   readonly isPoint?: boolean;
   /** The timestamp may lack acknowledged updates of the rows on later pages. */
   readonly isOnlyPage?: boolean;
+  /** In a count: the earliest expiry time of the counted rows, if any has one. */
+  readonly firstDueMs?: number | undefined;
+  readonly cursorKey?: Uint8Array;
 };
 
 /**

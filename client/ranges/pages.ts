@@ -2,15 +2,17 @@
 import type { EncodedKey } from '../keys/keys.ts';
 import type { Router } from '../connection/routing.ts';
 import type { Spans } from '../keys/spans.ts';
-import { keyRange, type KeyRange } from '../wire/placement/key-range.ts';
+import { keyBehind, keyRange, type KeyRange } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
 import { addNames } from '../wire/messages/fields.ts';
 import { Tag } from '../wire/messages/messages.ts';
-import { summaryOf } from '../wire/messages/packed-rows.ts';
-import { NEWEST, RangeFlag, type RangeMessage } from '../wire/messages/range-messages.ts';
+import { RowReader, summaryOf } from '../wire/messages/packed-rows.ts';
+import { levelOfWholeSpaces, NEWEST, RangeFlag, type RangeMessage } from '../wire/messages/range-messages.ts';
+import type { Version } from '../wire/messages/transaction.ts';
+import { dueKeysIn, hadExpired, presentLagMs, rowsWithout, wasDue } from './expired.ts';
 import { isInGap, partsAround, rowsOutside, type Gap } from './gap.ts';
-import type { Moment } from './instant.ts';
-import type { Ask, Page, PageRequest, Route } from './page-call.ts';
+import { present, type Moment } from './instant.ts';
+import { hasCode, type Ask, type Page, type PageRequest, type Route } from './page-call.ts';
 import { isEmpty } from './selector.ts';
 
 export interface Scan {
@@ -25,10 +27,9 @@ export interface Scan {
   readonly isValidated?: boolean;
   /** The first page may be a point read of the range's first key. The next one then starts at that key again. */
   readonly triesPoint?: boolean;
+  /** The timestamp stands for the present, so later pages leave out the keys that had expired by then. */
+  readonly omitsExpired?: boolean;
 }
-
-/** A node's current read timestamp may lag its clock by about half of this. */
-export const presentLagMs = 100;
 
 /** A short list across tenants would otherwise take several requests for each small tenant that has none of its rows. */
 const searchRowsMin = 200;
@@ -37,15 +38,17 @@ export class Pager {
   readonly #ask: Ask;
   readonly #scan: Scan;
   readonly #route: Route;
-  readonly #isEmpty: boolean;
   readonly #isReverse: boolean;
   readonly #router: Router;
+  #range: KeyRange;
   #rest: KeyRange;
   /** When current data was last requested; null for a read at an explicit timestamp. */
   #presentAskedMs: number | null = null;
   #hasRestarted = false;
   #triesPoint: boolean;
   #rows = 0;
+  /** A count has to see its keys, because some may have expired. */
+  #needsKeys = false;
   /** After the first page, the timestamp of all pages. */
   moment: Moment;
   /** The timestamp of the first page. */
@@ -65,27 +68,40 @@ export class Pager {
     this.#isReverse = (scan.flags & RangeFlag.reverse) !== 0;
     this.moment = scan.moment;
     this.#triesPoint = scan.triesPoint === true;
-    this.#isEmpty = isEmpty(scan.range);
-    // An empty range still needs a read timestamp, so request a dummy range.
-    this.#rest = this.#isEmpty ? keyRange('\0', '\0\0', router.view.partitions) : scan.range;
-    const { first, end } = this.#rest;
+    this.#range = this.#rest = scan.range;
+    const { first, end } = isEmpty(scan.range) ? noKeys(router) : scan.range;
     this.#route = {
       partition: end - first === 1 ? first : first + (router.environment.randomUint32() % (end - first)),
       detour: null,
     };
   }
 
+  /** The range that is read. It lacks the families of a bare space if nodes of 0.7.0 have refused them. */
+  get range(): KeyRange {
+    return this.#range;
+  }
+
+  get omitsExpired(): boolean {
+    return this.#scan.omitsExpired === true;
+  }
+
+  /** Before the first page: leaves out the keys before this bound. */
+  startAt(bound: EncodedKey): void {
+    this.#range = this.#rest = restOf(this.#range, bound, this.#isReverse);
+  }
+
   /** Fetches up to `limit` rows. A page may be empty although more follow. A limit of 0 fetches only the timestamp. */
   async next(limit: number): Promise<Page> {
-    const gap = this.#scan.gap ?? null;
     const isPresent = this.moment.at === NEWEST;
     if (isPresent) this.#presentAskedMs = this.#router.nowMs() - (this.moment.staleMs ?? 0);
     const shortcuts = (this.#triesPoint ? RangeFlag.uniqueEntry : 0) | (isPresent ? this.onlyPageFlag : 0);
-    const page = await (gap === null || this.#isEmpty
-      ? this.#ask(this.#question(this.#rest, this.#isEmpty ? 0 : limit, shortcuts))
-      : gap.between === undefined
-        ? this.#pageAround(gap, limit)
-        : this.#pageInSpans(gap, gap.between, limit));
+    const mayHaveExpired = !isPresent && this.omitsExpired;
+    if (mayHaveExpired && this.#router.hasMemberBelow(levelOfWholeSpaces)) this.#needsKeys = true;
+    let page = await this.#fetch(limit, shortcuts);
+    if (mayHaveExpired && wasDue(this.#router, page.firstDueMs ?? 0, page.at)) {
+      this.#needsKeys = true;
+      page = await this.#fetch(limit, shortcuts);
+    }
     this.#triesPoint = false;
     if (isPresent) this.isOnlyPage = page.isOnlyPage === true;
     if (page.isPoint === true) return page;
@@ -93,12 +109,40 @@ export class Pager {
       if (this.#scan.isValidated === true) return this.#nextAtPresent(limit);
       if (this.#rows === 0 && !this.#hasRestarted) return this.#restart(limit);
     }
+    if (mayHaveExpired && wasDue(this.#router, summaryOf(page.rows).firstDueMs, page.at))
+      page = await this.#withoutExpired(page);
     this.firstAt ??= page.at;
     this.moment = { at: page.at, line: page.line, staleMs: this.moment.staleMs };
     this.#rows += page.count;
     if (limit > 0 && page.next !== null) this.#rest = restOf(this.#rest, page.next, this.#isReverse);
-    this.isDone = this.#isEmpty || (limit > 0 && page.next === null) || isEmpty(this.#rest);
+    this.isDone = (limit > 0 && page.next === null) || isEmpty(this.#rest);
     return page;
+  }
+
+  #fetch(limit: number, shortcuts: number): Promise<Page> {
+    const gap = this.#scan.gap ?? null;
+    // An empty range still needs a read timestamp.
+    if (isEmpty(this.#rest)) return this.#ask(this.#question(noKeys(this.#router), 0, shortcuts));
+    if (gap === null) return this.#ask(this.#question(this.#rest, limit, shortcuts));
+    if (gap.between !== undefined) return this.#pageInSpans(gap, gap.between, limit);
+    return gap.hasUserKeys ? this.#pageOfSpace(gap, limit) : this.#pageAround(gap, limit);
+  }
+
+  async #withoutExpired(page: Page): Promise<Page> {
+    const router = this.#router;
+    const due = dueKeysIn(router, page.rows, page.at);
+    const keys = due.map(({ key }) => key).sort();
+    const range = { ...this.#rest, from: keys[0] as EncodedKey, to: keyBehind(keys.at(-1) as EncodedKey) };
+    const scan = { range, gap: this.#scan.gap ?? null, moment: present, flags: RangeFlag.keysOnly, isUrgent: true };
+    const versions = new Map<EncodedKey, Version>();
+    for (const pager = new Pager(router, this.#ask, scan); !pager.isDone; pager.moment = present) {
+      const { rows } = await pager.next(limits.pageRowsMax);
+      for (const row = new RowReader(rows); row.hasRow; row.advance()) versions.set(row.key, row.version);
+    }
+    const expired = due.filter((each) => hadExpired(router, each, versions.get(each.key) ?? 0, page.at));
+    const rows = rowsWithout(page.rows, new Set(expired.map(({ key }) => key)));
+    const { at, line, holdMs, next } = page;
+    return { at, line, holdMs, next, rows, count: page.count - expired.length };
   }
 
   /** Uses the nodes' time plus the elapsed time, so the client's wall clock does not matter. */
@@ -134,11 +178,36 @@ export class Pager {
   }
 
   #rewind(at: number): void {
-    this.#rest = this.#scan.range;
+    this.#rest = this.#range;
     this.#rows = 0;
     this.firstAt = null;
     this.isDone = false;
     this.moment = { at, line: this.moment.line };
+  }
+
+  /** One request covers both parts of the space. Nodes of 0.7.0 need one for each. */
+  async #pageOfSpace(gap: Gap, limit: number): Promise<Page> {
+    const rest = this.#rest;
+    const hasBoth = partsAround(rest, gap).length === 2;
+    let hasOlderNode = this.#router.hasMemberBelow(levelOfWholeSpaces);
+    if (hasBoth && !hasOlderNode) {
+      try {
+        return await this.#ask({ ...this.#question(rest, limit, RangeFlag.wholeSpace), level: levelOfWholeSpaces });
+      } catch (error) {
+        if (!hasCode(error, 'not-supported')) throw error;
+        hasOlderNode = true;
+      }
+    }
+    try {
+      return await this.#pageAround(gap, limit);
+    } catch (error) {
+      // Such a node does not tell a role for the plain keys whether there are families.
+      const mayGoOn = hasOlderNode && gap.isOfBareSpace === true && rest.from <= gap.to && rest.to > gap.to;
+      if (!mayGoOn || !hasCode(error, 'not-allowed')) throw error;
+      this.#range = restOf(this.#range, gap.from, true);
+      this.#rest = restOf(rest, gap.from, true);
+      return this.#fetch(limit, 0);
+    }
   }
 
   /**
@@ -162,8 +231,9 @@ export class Pager {
     }
     const skips = page.next === null ? far !== undefined : isInGap(page.next, gap);
     const next = skips ? gap[this.#isReverse ? 'from' : 'to'] : page.next;
-    const { at, line, count, holdMs } = page;
-    return { at, line, count, holdMs, rows: rowsOutside(page.rows, gap), next };
+    const { at, line, holdMs, firstDueMs } = page;
+    const rows = rowsOutside(page.rows, gap);
+    return { at, line, holdMs, firstDueMs, rows, count: rows === page.rows ? page.count : summaryOf(rows).count, next };
   }
 
   /**
@@ -191,7 +261,7 @@ export class Pager {
   #question({ from, to, first, end }: KeyRange, limit: number, moreFlags = 0): PageRequest {
     const { at, line, isDate = false, staleMs } = this.moment;
     const isLong = this.#rows >= limits.pageRowsMax && this.#scan.isUrgent !== true;
-    let flags = this.#scan.flags | moreFlags;
+    let flags = (this.#scan.flags & ~(this.#needsKeys ? RangeFlag.countOnly : 0)) | moreFlags;
     if (isLong) flags |= RangeFlag.bulk | RangeFlag.hold;
     if (!this.needsRows && at !== NEWEST) flags &= ~RangeFlag.lookup;
     if (isDate) flags |= RangeFlag.date;
@@ -219,6 +289,9 @@ export class Pager {
     };
   }
 }
+
+/** Any user may ask for this range with a limit of 0. */
+export const noKeys = (router: Router): KeyRange => keyRange('\0', '\0\0', router.view.partitions);
 
 /** Returns the part of the range that remains after `bound`. It never exceeds the range, even with a forged bound. */
 export function restOf(range: KeyRange, bound: EncodedKey, isReverse: boolean): KeyRange {

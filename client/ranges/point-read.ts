@@ -6,6 +6,8 @@ import { unpackRows } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import { keyBehind, keyRange } from '../wire/placement/key-range.ts';
+import { dueMsOf } from '../wire/values/expiry.ts';
+import { hadExpired, wasDue, type DueKey } from './expired.ts';
 import { present, type Moment } from './instant.ts';
 import { asking, type Ask } from './page-call.ts';
 import { Pager } from './pages.ts';
@@ -34,6 +36,25 @@ export async function readOne(router: Router, ask: Ask, key: EncodedKey, moment:
     if (version !== undefined) return { version: version as Version, value: value as Value };
   }
   return { version: 0, value: null };
+}
+
+/** Removes the rows that were read at `at`, and had expired by then (expired.ts). */
+export async function dropExpired(
+  router: Router,
+  rows: Map<EncodedKey, Stored>,
+  at: Version,
+  options: OperationOptions,
+): Promise<void> {
+  const drop = async (due: DueKey): Promise<void> => {
+    const { version } = await readAt(router, due.key, present, options, RangeFlag.keysOnly);
+    if (hadExpired(router, due, version, at)) rows.delete(due.key);
+  };
+  const reads: Promise<void>[] = [];
+  for (const [key, { version, value }] of rows) {
+    const dueMs = dueMsOf(value, version) ?? 0;
+    if (wasDue(router, dueMs, at)) reads.push(drop({ key, version, dueMs }));
+  }
+  if (reads.length > 0) await Promise.all(reads);
 }
 
 export async function firstKeyIn(

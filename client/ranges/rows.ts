@@ -7,7 +7,6 @@ import { boundedInteger, flagOf, invalid, operationOptionNames, refuseUnknown } 
 import { inSpace, valueStored, type SpaceDefinition } from '../keys/space.ts';
 import { withRowVersion } from '../keys/row-version.ts';
 import { withKey } from '../keys/stored.ts';
-import { BytePool } from '../wire/values/byte-pool.ts';
 import { expiryBytes } from '../wire/values/expiry.ts';
 import { limits } from '../wire/limits.ts';
 import { RowReader } from '../wire/messages/packed-rows.ts';
@@ -109,7 +108,6 @@ export type RowDecoder = (reader: RowReader) => Row;
 /** Creates the decoder for one list or watch. Its rows belong to `common` if that is given, or to the spaces of `tenant`. */
 export function rowDecoder(common: SpaceDefinition | undefined, tenant?: SelectedTenant): RowDecoder {
   const keys = new KeyDecoder();
-  const pool = new BytePool();
   return ({ key: encoded, version, bareCell: dueMs, values, valueAt, valueEnd }) => {
     const parts = keys.decode(encoded);
     const space = common ?? tenant?.spaces.get(parts[1]);
@@ -117,7 +115,7 @@ export function rowDecoder(common: SpaceDefinition | undefined, tenant?: Selecte
     try {
       const start = dueMs ? valueAt + expiryBytes : valueAt;
       const hasValue = values !== null && typeof dueMs === 'number';
-      let value = hasValue ? decodeValueIn(values, start, valueEnd, pool) : undefined;
+      let value = hasValue ? decodeValueIn(values, start, valueEnd) : undefined;
       const schemaVersion = hasValue ? schemaVersionAt(values, start, valueEnd) : undefined;
       if (schemaVersion !== undefined && space !== undefined) value = valueStored(key, value, schemaVersion);
       const row = dueMs ? { key, value, version, expiresAt: new Date(dueMs) } : { key, value, version };
@@ -155,12 +153,17 @@ export class Rows<R> implements AsyncIterableIterator<R> {
   readonly #filter: ReturnType<typeof filterOf>;
   readonly #pageSize: number;
   #wanted: number;
-  #mismatches = 0;
   #page: RowReader | null = null;
   #loading: Promise<void> | null = null;
   #failure: { readonly error: unknown } | null = null;
   #lastTaken: EncodedKey | null = null;
+  #lastMatched: EncodedKey | null = null;
+  /** The last key that the caller has got or passed. */
   protected lastGiven: EncodedKey | null = null;
+  /** The key of the last row that the caller has got. */
+  protected lastReturned: EncodedKey | null = null;
+  /** The rows that `where` has left out. */
+  protected mismatches = 0;
   /** The list ends as at its limit when `where` has left out so many rows. @internal */
   mismatchesMax = Infinity;
 
@@ -190,6 +193,7 @@ export class Rows<R> implements AsyncIterableIterator<R> {
         }
         const value = this.#take();
         this.lastGiven = this.#lastTaken;
+        this.lastReturned = this.#lastMatched;
         if (value !== undefined) return { done: false, value };
       }
     } catch (error) {
@@ -215,12 +219,23 @@ export class Rows<R> implements AsyncIterableIterator<R> {
       throw error;
     }
     this.lastGiven = this.#lastTaken;
+    this.lastReturned = this.#lastMatched;
     return rows;
   }
 
   /** True once every row of the range has been returned. */
   protected get isExhausted(): boolean {
     return this.#failure === null && this.#loading === null && this.#source.isDone() && this.#page?.hasRow === false;
+  }
+
+  /** Called before each page is requested. */
+  protected prepare(): Promise<void> | undefined {
+    return undefined;
+  }
+
+  /** Whether the list could be continued after a row that `where` has left out. */
+  protected get canStopEarly(): boolean {
+    return false;
   }
 
   get #hasRow(): boolean {
@@ -235,7 +250,9 @@ export class Rows<R> implements AsyncIterableIterator<R> {
   }
 
   async #load(): Promise<void> {
-    const limit = Math.min(this.#wanted + rowsPerMismatch * this.#mismatches, this.#pageSize);
+    const preparing = this.prepare();
+    if (preparing !== undefined) await preparing;
+    const limit = Math.min(this.#wanted + rowsPerMismatch * this.mismatches, this.#pageSize);
     this.#page = new RowReader((await this.#source.page(limit)).rows);
     this.#loading = null;
   }
@@ -243,7 +260,10 @@ export class Rows<R> implements AsyncIterableIterator<R> {
   #take(): R | undefined {
     const page = this.#page as RowReader;
     const row = this.#matching(this.#rowOf(page));
-    if (row !== undefined) this.#wanted--;
+    if (row !== undefined) {
+      this.#wanted--;
+      this.#lastMatched = page.key;
+    }
     this.#lastTaken = page.key;
     page.advance();
     return row;
@@ -252,7 +272,7 @@ export class Rows<R> implements AsyncIterableIterator<R> {
   #matching(row: R | undefined): R | undefined {
     if (row === undefined || this.#filter === undefined) return row;
     const match = this.#filter(row as Row) as R | undefined;
-    if (match === undefined && ++this.#mismatches >= this.mismatchesMax) this.#wanted = 0;
+    if (match === undefined && ++this.mismatches >= this.mismatchesMax && this.canStopEarly) this.#wanted = 0;
     return match;
   }
 }

@@ -6,6 +6,7 @@ import type { Spans } from '../keys/spans.ts';
 import { tenantOf, type SelectedTenant } from '../keys/tenant-selector.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import {
+  isBareSpace,
   isWholeSpace,
   lookupOf,
   spaceNameOf,
@@ -42,7 +43,7 @@ export interface Conditions<K> {
   through?: K | undefined;
 }
 
-/** An array or a space is a prefix; `[]` selects all keys. */
+/** An array is a prefix, and `[]` selects all keys. A space selects its plain keys and its families. */
 export type Selector = Parts | Maker<Parts> | Conditions<Key> | Lookup;
 export type TypedSelector<Value, Shape extends Parts = Parts> =
   | (Parts & Selecting<Value, Shape>)
@@ -63,6 +64,8 @@ export interface Selection {
   /** If the selector is a lookup, the range is that of its index entries. */
   readonly lookup?: LookupDefinition;
   readonly tenant?: SelectedTenant | undefined;
+  /** The prefix is a space itself, without `.all` or `.prefix()`. */
+  readonly isBareSpace?: boolean;
 }
 
 type Span = [from: EncodedKey, to: EncodedKey];
@@ -110,9 +113,11 @@ export function select(selector: Selector, partitions: number, share?: Share): S
   };
   if (after !== undefined) narrow([keyBehind(bound('lower', after)), to]);
   if (through !== undefined) narrow([from, keyBehind(bound('upper', through))]);
-  const isWhole = isWholeSpace(prefix) || isWholeSpace(startsWith);
-  if (prefix !== undefined && !isWholeSpace(prefix)) narrow(below(prefix));
-  if (startsWith !== undefined && !isWholeSpace(startsWith)) narrow(beginningWith(startsWith));
+  const isBare = isBareSpace(conditions.prefix) || isBareSpace(conditions.startsWith);
+  const isWhole = isBare || isWholeSpace(prefix) || isWholeSpace(startsWith);
+  if (prefix !== undefined && !isWholeSpace(prefix) && !isBareSpace(conditions.prefix)) narrow(below(prefix));
+  if (startsWith !== undefined && !isWholeSpace(startsWith) && !isBareSpace(conditions.startsWith))
+    narrow(beginningWith(startsWith));
   const typed = given.filter((key) => spaceOf(key) !== undefined) as (readonly KeyPart[])[];
   const space = spaceOf(typed[0]);
   const name = space?.name ?? (isWhole ? spaceNameOf((isWholeSpace(prefix) ? prefix : startsWith) as Key) : undefined);
@@ -128,7 +133,7 @@ export function select(selector: Selector, partitions: number, share?: Share): S
     const plain = below([name]);
     const families = beginningWith([[name]]);
     const first = typed[0]?.[0] as KeyPart;
-    if (isWhole) gap = { from: plain[1], to: families[0], hasUserKeys: true };
+    if (isWhole) gap = { from: plain[1], to: families[0], hasUserKeys: true, isOfBareSpace: isBare };
     if (isWhole) narrow([plain[0], families[1]]);
     else if (!Array.isArray(first)) narrow(plain);
     // A single bound stays within its family. With further conditions, the caller has specified the extent of the
@@ -144,7 +149,14 @@ export function select(selector: Selector, partitions: number, share?: Share): S
     tenant,
     space,
     bounds,
+    isBareSpace: isBare,
   };
+}
+
+/** The range that the selection's cursors name. For a bare space that is its plain keys, which were all that 0.7.0 selected. */
+export function namedRangeOf({ range, gap, lookup }: Selection): KeyRange {
+  if (lookup !== undefined) return { ...range, ...lookup.unlimited };
+  return gap?.isOfBareSpace === true ? { ...range, to: gap.from } : range;
 }
 
 /**

@@ -44,7 +44,7 @@ export function book(db, { showId, bookingId, buyerId, seats }) {
 }
 
 export function guestList(db, showId, cursor) {
-  return db.page(booking.family(showId), { limit: 20, cursor, at: 'now' });
+  return db.page(booking.family(showId), { limit: 20, cursor });
 }
 
 export async function bookingsOf(db, email) {

@@ -7,6 +7,7 @@ import { masked } from './masking.ts';
 import type { Principal } from './permissions.ts';
 import { noRights, type Rights } from './rights.ts';
 import type { Charge, UserQuota } from './quota.ts';
+import { withoutFamilyKey } from './space-rights.ts';
 import { ticketFor } from './tickets.ts';
 import type { Identity, Users } from './users.ts';
 
@@ -85,8 +86,7 @@ export class AuthenticatedClient implements Principal {
       this.#inFlight.delete(message[1] as number);
       this.quota.release(charge);
     }
-    if (this.#end === null)
-      return this.#session.send(this.#rights.admin ? message : masked(message, this.#users.record.mask));
+    if (this.#end === null) return this.#session.send(this.#rights.admin ? message : this.#limited(message));
     if (charge?.tag !== Tag.setAccess) return;
     this.#session.send(message);
     this.#session.refuse(...this.#end);
@@ -133,6 +133,11 @@ export class AuthenticatedClient implements Principal {
     for (const [request, charge] of this.#inFlight) {
       if (isMeant(charge) && this.#inFlight.delete(request)) this.quota.release(charge);
     }
+  }
+
+  #limited(message: Message): Message {
+    if (message[0] === Tag.aborted) return withoutFamilyKey(message, this.#rights);
+    return masked(message, this.#users.record.mask);
   }
 
   #withTicket(grant: Grant): Grant {

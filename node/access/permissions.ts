@@ -3,6 +3,7 @@
  * tags (dispatch.ts), so a handler for a message that is missing here does not compile.
  *
  * A check sees the message and its sender, never data. So neither a denial nor its timing reveals whether a key exists.
+ * The one exception is whether a space has families (space-rights.ts).
  */
 import { inspect } from 'node:util';
 import { unpack } from 'fdb-tuple';
@@ -26,6 +27,7 @@ import type { Key } from '../../client/wire/messages/transaction.ts';
 import { parseBody } from '../commit/body.ts';
 import { tryOr } from '../../client/wire/try-or.ts';
 import type { Rights } from './rights.ts';
+import { areOwnFamilies, rangesToRead } from './space-rights.ts';
 import {
   mayChangeMarks,
   isStateOfOwnTenant,
@@ -174,7 +176,8 @@ function range(
   const isWhole = from === '' && to === endOfKeys && first === 0 && end >= partitions;
   const isInstant = message[0] === Tag.range && fieldsOf(message).limit === 0 && (isWhole || to <= beginningOfKeys);
   if (isSingleKey({ from, to }) && isStateOfOwnTenant(from, principal.rights, spaceRules)) return null;
-  const lack = isInstant || checksOwnSpace(message, principal.rights) ? null : lackIn([{ from, to }], principal.rights);
+  const isFree = isInstant || checksOwnSpace(message, principal.rights);
+  const lack = isFree ? null : lackIn(rangesToRead(message, principal.rights), principal.rights);
   // A restore writes the rows of tenants before nodes learn their name, and only then is a plain prefix limited to one tenant.
   if (lack === null && !isInstant && (flags & RangeFlag.restore) !== 0 && !principal.rights.mayRead(''))
     return 'read as part of a restore: that needs read of []';
@@ -211,7 +214,10 @@ function commit(message: Commit, { rights }: Principal, { partitionOf, spaceRule
   if (namesOf(message)['byHand'] === true && !rights.admin) return 'decide a transaction: that needs admin';
   return (
     lackOf('read', readable(rights, spaceRules), readKeys) ??
-    lackIn(ranges, rights) ??
+    lackIn(
+      ranges.filter((each) => !areOwnFamilies(each, rights)),
+      rights,
+    ) ??
     lackOf('write', rights.mayWrite, writeKeys) ??
     lackOf('write', rights.mayWrite, operands) ??
     lackOf('read', rights.mayRead, operands) ??

@@ -3,6 +3,7 @@
  * correctness does not depend on it.
  */
 import { contains, type KeyRange } from '../../client/wire/placement/key-range.ts';
+import { gapOfSpace } from '../../client/wire/placement/space-range.ts';
 import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import type { Heard, Listen } from '../../client/wire/messages/range-messages.ts';
@@ -68,7 +69,8 @@ export class Listeners {
     const sinceMs = nowMs();
     const changesBefore = this.#changeCount;
     const untilMs = sinceMs + waitMs;
-    const listener = { node, request, from, to, first, end, since, sinceMs, untilMs, changesBefore, wantsHints };
+    const gap = namesOf(message)['wholeSpace'] === true ? gapOfSpace({ from, to }) : undefined;
+    const listener = { node, request, from, to, first, end, gap, since, sinceMs, untilMs, changesBefore, wantsHints };
     const look = (): void => {
       const newest = store.versions.cold.read(
         () => newestIn(store, listener, since),

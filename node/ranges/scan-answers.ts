@@ -11,6 +11,7 @@ import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import { featureRange, isFeatureKey } from '../../client/wire/placement/feature-range.ts';
 import { rangeOfKeys, type KeyRange } from '../../client/wire/placement/key-range.ts';
+import { rangeOf } from '../../client/wire/placement/space-range.ts';
 import { RangeFlag, type Scan, type Scanned } from '../../client/wire/messages/range-messages.ts';
 import { formatTxnId, type TxnId, type Version } from '../../client/wire/messages/transaction.ts';
 import { TransientSet } from '../../client/wire/transient.ts';
@@ -103,7 +104,9 @@ export class ScanAnswers {
     const { tombstonesOf, digestsOf, keys, valueBytesMax } = namesOf(message);
     const { topology, gate, nowMs } = this.#options;
     const hasKeys = Array.isArray(keys) && keys.length > 0 && keys.every(isKey);
-    const range = hasKeys ? rangeOfKeys(keys, topology.partitionOf) : { from, to, first, end };
+    const range = hasKeys
+      ? rangeOfKeys(keys, topology.partitionOf)
+      : rangeOf({ from, to, first, end }, (flags & RangeFlag.wholeSpace) !== 0);
     const question: Question = {
       requester,
       request,

@@ -112,11 +112,11 @@ export class Watches {
   add(watcher: Watcher): void {
     const { outbox, clock, nowMs, windowMs } = this.#options;
     const { range, since, resume, withValues, acceptsVoidDeletions, deadlineAtMs } = watcher;
-    const { from, to, first, end } = range;
+    const { from, to, first, end, gap } = range;
     const wantsHints = watcher.hinted !== undefined;
     // An idle watch must not leave the history window while it waits. Whole seconds let more requests be identical.
     const restMs = 1_000 * Math.floor(Math.min(watcher.restMs, limits.deadlineMsMax, windowMs / 4) / 1_000);
-    const options = `${withValues} ${acceptsVoidDeletions} ${wantsHints} ${restMs}`;
+    const options = `${withValues} ${acceptsVoidDeletions} ${wantsHints} ${restMs} ${gap !== undefined}`;
     const name = `${since} ${first} ${end} ${options} ${from.length} ${to.length} ${from}${to}${resume ?? ''}`;
     const same = this.#byName.get(name);
     this.#count(watcher, 1);
@@ -132,7 +132,8 @@ export class Watches {
     // The watch is catching up, perhaps on a period in which this replica was down.
     const lately = Math.min(clock.now, this.#options.closedTimestamps.servableUpTo) - shortMs * ticksPerMs;
     if (resume !== null || since < lately - waitMsMax * ticksPerMs) return this.#put(request, lately);
-    const listen: Listen = [Tag.listen, request, waitMs, from, to, first, end, since];
+    const plain: Listen = [Tag.listen, request, waitMs, from, to, first, end, since];
+    const listen = gap === undefined ? plain : addNames(plain, { wholeSpace: true });
     // A replica of only some groups would name only a part of a transaction.
     for (const member of members)
       outbox.send(member, wantsHints && this.#hasAll(member, range) ? addNames(listen, { wantsHints }) : listen);

@@ -4,7 +4,7 @@ import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
 import { copyOfKey } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import { checkOperationOptions, timeoutMsOf, transactionOptionNames, type TransactionOptions } from '../../options.ts';
-import { presentLagMs } from '../../ranges/pages.ts';
+import { presentLagMs } from '../../ranges/expired.ts';
 import { inParallel, inSlices } from '../../ranges/steps.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';

@@ -2,6 +2,7 @@
 import type { Parts } from '../../keys/space.ts';
 import { boundedInteger, flagOf, invalid } from '../../options.ts';
 import { cursorOrNone, isReverseCursor, turned } from '../../ranges/cursor.ts';
+import type { ReadTimestamp } from '../../ranges/instant.ts';
 import type { ListOptions } from '../../ranges/list.ts';
 import type { Row } from '../../ranges/rows.ts';
 import type { Selector } from '../../ranges/selector.ts';
@@ -12,6 +13,8 @@ import { goesBack } from '../indexes/first-matches.ts';
 export interface PageOptions<Value = unknown, K = Parts> extends ListOptions<Value, K> {
   /** Rows per page. */
   limit: number;
+  /** The read timestamp. Pass the same one for each page to get consistent pages. Default: now, also with a cursor. */
+  at?: ReadTimestamp | undefined;
 }
 
 export interface RowPage<R = Row> {
@@ -33,8 +36,9 @@ export async function page(db: Handle<unknown>, selector: Selector, options: Pag
   const cursor = cursorOrNone(options.cursor);
   const isReverse = flagOf('reverse', options.reverse);
   const reverse = cursor === undefined ? isReverse : isReverseCursor(cursor);
+  const { at = 'now' } = options;
   // One more row shows whether another page follows.
-  const listOptions = { ...options, cursor, reverse, limit: limit + 1, [goesBack]: reverse !== isReverse };
+  const listOptions = { ...options, at, cursor, reverse, limit: limit + 1, [goesBack]: reverse !== isReverse };
   const list = db.list(selector, listOptions);
   list.mismatchesMax = mismatchesMax;
   const rows: Row[] = [];

@@ -23,7 +23,7 @@ import { isStillTrusted, readLocalTrust, readTrust, requireBuilt, requireBuiltFo
 import { present, type Moment } from '../../ranges/instant.ts';
 import { asking, type Page } from '../../ranges/page-call.ts';
 import type { Pager } from '../../ranges/pages.ts';
-import { readAt, type Stored } from '../../ranges/point-read.ts';
+import { dropExpired, readAt, type Stored } from '../../ranges/point-read.ts';
 import { readMany } from '../../ranges/read-many.ts';
 import { needsValues, type Row, type RowOptions, type RowSource } from '../../ranges/rows.ts';
 
@@ -164,6 +164,8 @@ export function lookupSource(
     entries.needsRows = 2 * pointers.length >= count;
     const lacking = pointers.filter(({ key }) => !stored.has(key)).map(({ key }) => key);
     if (lacking.length > 0) for (const [key, row] of await readRows(lacking)) stored.set(key, row);
+    // A write without the definition can give a row an expiry that its entries lack.
+    if (entries.omitsExpired) await dropExpired(router, stored, entries.moment.at, calls);
     const found = new Map<EncodedKey, Target>();
     const otherForms: Promise<unknown>[] = [];
     for (const { entry, entryVersion, key } of pointers) {

@@ -14,6 +14,11 @@ export const NEWEST = -1;
 export const levelOfGetAt = 5;
 /** From this level on, nodes confirm a `read` on request, and answer lookups with their rows. */
 export const levelOfLookups = 6;
+/**
+ * A node whose release has this level knows the flags `wholeSpace` and `cursorKey`, and reports the first expiry of a count. None of
+ * that depends on the cluster's level.
+ */
+export const levelOfWholeSpaces = 7;
 
 /**
  * Bits. `bulk`: a page of a long read, which yields to commits. `hold`: all nodes keep the timestamp readable for `holdMs`.
@@ -43,6 +48,10 @@ export const RangeFlag = {
   onlyPage: 8_192,
   /** The node may treat the lookup as `onlyPage` if the rest of the space is unavailable. */
   onlyPageIfNeeded: 16_384,
+  /** The range reaches from the plain keys of a space into its families, and lacks the keys between them. */
+  wholeSpace: 32_768,
+  /** The answer has no rows and no timestamp, but the key that seals the cursors of the range. */
+  cursorKey: 65_536,
 } as const;
 
 /** A `KeyRange`. */

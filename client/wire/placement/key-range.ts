@@ -3,14 +3,20 @@ import { familyOf } from './families.ts';
 import { partitionOf } from './placement.ts';
 import type { Key } from '../messages/transaction.ts';
 
-/** The keys with `from <= key < to` in the partitions with `first <= partition < end`. */
-export interface KeyRange {
+/** The keys with `from <= key < to`. */
+export interface Bounds {
   readonly from: Key;
   readonly to: Key;
+}
+
+/** The keys within the bounds, in the partitions with `first <= partition < end`. */
+export interface KeyRange extends Bounds {
   readonly first: number;
   readonly end: number;
   /** If set, the range has only these keys. They are in ascending order, each with its partition. */
   readonly only?: ReadonlyMap<Key, number> | undefined;
+  /** If set, the range lacks these keys, which lie between the two parts of a space (space-range.ts). */
+  readonly gap?: Bounds | undefined;
 }
 
 /** Sorts after all client keys and before all system keys. */
@@ -46,12 +52,16 @@ export function rangeOfKeys(keys: readonly Key[], partitionOfKey: (key: Key) => 
   return { from: sorted[0] as Key, to: keyBehind(sorted.at(-1) as Key), first, end: last + 1, only };
 }
 
-export function contains({ from, to, first, end, only }: KeyRange, key: Key, partition: number): boolean {
+export function contains({ from, to, first, end, only, gap }: KeyRange, key: Key, partition: number): boolean {
+  if (gap !== undefined && key >= gap.from && key < gap.to) return false;
   return partition >= first && partition < end && key >= from && key < to && (only === undefined || only.has(key));
 }
 
 /** The given distinct partitions, followed by the others that the ranges cover. Most ranges cover all, so none is visited twice. */
-export function withPartitionsOf(ranges: readonly KeyRange[], given: readonly number[]): number[] {
+export function withPartitionsOf(
+  ranges: readonly Pick<KeyRange, 'first' | 'end'>[],
+  given: readonly number[],
+): number[] {
   const partitions = [...given];
   const known = new Set(given);
   let next = 0;

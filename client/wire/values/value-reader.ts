@@ -1,6 +1,5 @@
 /** The decoder of values: trusts nothing, for what is stored was encoded by some client. The format is in value-types.ts. */
 import { Buffer } from 'node:buffer';
-import type { BytePool } from './byte-pool.ts';
 import { BadFrame } from '../messages/codec.ts';
 import { limits } from '../limits.ts';
 import { nameAt, nameBytesMax } from '../names.ts';
@@ -14,12 +13,12 @@ import { dateMsMax, Extension } from './value-types.ts';
  */
 export function decodeValue(bytes: Uint8Array): unknown {
   if (bytes.length > limits.valueBytesMax) throw bad(`${bytes.length} bytes, more than ${limits.valueBytesMax}`);
-  return decodeValueIn(Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), 0, bytes.length, null);
+  return decodeValueIn(Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), 0, bytes.length);
 }
 
 /** The same for one of many that lie side by side. */
-export function decodeValueIn(bytes: Buffer, start: number, end: number, pool: BytePool | null): unknown {
-  const reader = new Reader(bytes, hasSchemaVersionAt(bytes, start, end) ? start + schemaVersionBytes : start, end, pool);
+export function decodeValueIn(bytes: Buffer, start: number, end: number): unknown {
+  const reader = new Reader(bytes, hasSchemaVersionAt(bytes, start, end) ? start + schemaVersionBytes : start, end);
   const value = reader.read(0);
   reader.finish();
   return value;
@@ -30,14 +29,12 @@ const double = new DataView(new ArrayBuffer(8));
 
 class Reader {
   readonly #bytes: Buffer;
-  readonly #pool: BytePool | null;
   #at: number;
   /** Behind the last byte of what is being read: the whole, or an extension's content. */
   #end: number;
 
-  constructor(bytes: Buffer, start: number, end: number, pool: BytePool | null) {
+  constructor(bytes: Buffer, start: number, end: number) {
     this.#bytes = bytes;
-    this.#pool = pool;
     this.#at = start;
     this.#end = end;
   }
@@ -126,10 +123,9 @@ class Reader {
     return string;
   }
 
+  /** With a buffer of its own, because callers pass `buffer` on. `Buffer.from` would use the pool of Node.js. */
   #copy(length: number): Uint8Array {
     const start = this.#skip(length);
-    const pooled = this.#pool?.copy(this.#bytes, start, length);
-    if (pooled !== undefined) return pooled;
     const copy = new Uint8Array(length);
     copy.set(this.#bytes.subarray(start, this.#at));
     return copy;

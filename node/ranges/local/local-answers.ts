@@ -6,6 +6,7 @@ import { Tag } from '../../../client/wire/messages/messages.ts';
 import { packRows, RowReader, type PackedRows, type Rows } from '../../../client/wire/messages/packed-rows.ts';
 import { NEWEST, RangeFlag, type LocalRows, type ReadLocal } from '../../../client/wire/messages/range-messages.ts';
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
+import { rangeOf } from '../../../client/wire/placement/space-range.ts';
 import type { Outbox } from '../../membership/outbox.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Page } from '../../store/history/page.ts';
@@ -94,7 +95,7 @@ export class LocalAnswers {
     const asked = new Set(partitions);
     const isAsked = (partition: number): boolean => asked.has(partition);
     const wanted = {
-      range: { from, to, first, end },
+      range: rangeOf({ from, to, first, end }, (flags & RangeFlag.wholeSpace) !== 0),
       at,
       since: null,
       resume: null,

@@ -1,10 +1,12 @@
 /** Reads one replica's rows of a range at a timestamp, or its changes, in pages of a few milliseconds of work. */
 import { dueMsOf } from '../../../client/wire/values/expiry.ts';
 import { contains, type KeyRange } from '../../../client/wire/placement/key-range.ts';
+import { partsOf } from '../../../client/wire/placement/space-range.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import { EXPIRED, type Cell, type Rows } from '../../../client/wire/messages/range-messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
 import type { Versions } from '../versions.ts';
+import type { Visitor } from './deleted-spans.ts';
 import type { Page, PageWanted } from './page.ts';
 import type { Mvcc } from './mvcc.ts';
 import type { Note } from './note.ts';
@@ -72,7 +74,7 @@ function rowsAt(source: Source, wanted: PageWanted, isMine: (partition: number) 
   let omitted = 0;
   let valueBytesLeft = wanted.valueBytesMax ?? Infinity;
   let next: Key | null = null;
-  const skipped = past.deleted.walk(range, isReverse, tombstonesOf ? at : -1, ({ key, partition, row }) => {
+  const visit: Visitor = ({ key, partition, row }) => {
     if (live >= limit || passed++ >= limit + skippedMax || bytes >= limits.pageBytesTarget || valueBytesLeft <= 0) {
       next = isReverse ? last : key;
       return 'stop';
@@ -97,7 +99,10 @@ function rowsAt(source: Source, wanted: PageWanted, isMine: (partition: number) 
     rows.push(key, entry.version, cellOf(entry.value, entry.version, withValues));
     bytes += bytesOfRow(key, entry.value);
     return head;
-  });
+  };
+  let skipped = 0;
+  for (const part of isReverse ? partsOf(range).reverse() : partsOf(range))
+    if (next === null) skipped = Math.max(skipped, past.deleted.walk(part, isReverse, tombstonesOf ? at : -1, visit));
   versions.cold.pages.endIfSkipped();
   const omittedUpTo = Math.max(omitted, skipped);
   if (omittedUpTo === 0) return { rows, upTo: at, next };

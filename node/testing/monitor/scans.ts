@@ -2,7 +2,8 @@
 import { fieldsOf, namesOf, type Fields } from '../../../client/wire/messages/fields.ts';
 import type { KeyRange } from '../../../client/wire/placement/key-range.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
-import type { Scan, Scanned } from '../../../client/wire/messages/range-messages.ts';
+import { RangeFlag, type Scan, type Scanned } from '../../../client/wire/messages/range-messages.ts';
+import { partsOf, rangeOf } from '../../../client/wire/placement/space-range.ts';
 import type { Observed } from './rule.ts';
 import type { Views } from './views.ts';
 
@@ -68,9 +69,10 @@ export class Scans {
         this.#views.groupOf(partition, question.scan.epoch).includes(node),
       ),
     );
+    const parts = partsOf(rangeOf(scan, (scan.flags & RangeFlag.wholeSpace) !== 0));
     this.answer = Object.assign(fields, question, {
       omittedUpTo: Number(namesOf(message)['omittedUpTo'] ?? 0),
-      asksFor: (key: string) => keys?.includes(key) ?? (key >= scan.from && key < scan.to),
+      asksFor: (key: string) => keys?.includes(key) ?? parts.some((part) => key >= part.from && key < part.to),
       partitions: own.filter((partition) => speaksFor(fields, partition)),
     });
   }

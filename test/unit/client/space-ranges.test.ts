@@ -26,6 +26,7 @@ describe('a selector with typed keys', () => {
     ['the whole space', order.all, [order(1), bob(1), bob(2), carol(1)]],
     ['the whole space from a start', { prefix: order.all, start: order(2) }, [bob(1), bob(2), carol(1)]],
     ['the whole space up to an end', { prefix: order.all, end: bob(2) }, [order(1), bob(1)]],
+    ['the plain keys', order.prefix(), [order(1)]],
     ['no typed key', { end: ['log', 5] }, [account(1), log(1)]],
   ])('selects the same keys in every call: %s', async (_name, selector, expected) => {
     await everywhere({ nodes: 1 }, async ({ db }) => {
@@ -83,11 +84,11 @@ describe('a selector with typed keys', () => {
   });
 });
 
-it('a space selects its plain keys, and a family leaves out longer families, without a warning', async () => {
+it('a space selects its families, and a family leaves out longer families, without a warning', async () => {
   await simulate({ nodes: 1 }, async ({ db }) => {
     const warn = vi.spyOn(routerOf(db).environment, 'warn');
     await db.set(order.family('acme', 1)(1), 0);
-    expect([await db.count(order), await db.count(order.all)]).toEqual([0, 1]);
+    expect([await db.count(order), await db.count(order.all)]).toEqual([1, 1]);
     expect([await db.count(order.family('acme')), await db.count({ startsWith: order.family('acme') })]).toEqual([
       0, 1,
     ]);

@@ -8,11 +8,14 @@ it('deletes nothing for a prefix or bounds that are undefined, unless that is co
     for (const selector of [
       { prefix, end: undefined },
       { prefix, after: undefined, through: undefined },
+      { prefix, start: undefined, end: ['log', 2] },
+      { start: ['log', 2], end: undefined },
+      { prefix, startsWith: undefined },
       { prefix: undefined, start: ['log', 2] },
       { startsWith: undefined, end: ['user', 2] },
     ])
       await expect(db.deleteAll(selector)).rejects.toThrow(/no value for/);
     expect(await db.count([])).toBe(6);
-    expect(await db.deleteAll({ prefix, start: undefined, end: ['log', 2] })).toBe(1);
+    expect(await db.deleteAll({ prefix, end: ['log', 2] })).toBe(1);
     expect(await db.deleteAll({ prefix, end: undefined }, { everything: true })).toBe(2);
   }));

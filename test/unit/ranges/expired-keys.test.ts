@@ -1,9 +1,74 @@
 /** Keys that are due and that the background sweep has not reached. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Router } from '../../../client/connection/routing.ts';
+import { space, tenant } from '../../../client/index.ts';
 import { encodeValue } from '../../../client/wire/values/values.ts';
 import { ExpiryKind, withExpiry } from '../../../client/wire/values/expiry.ts';
 import { freshValues } from '../../../node/commit/reads/answer-values.ts';
+import { Sweeper } from '../../../node/expiry/sweeper.ts';
 import { simulate } from '../../../node/testing/index.ts';
+
+const hold = space<{ seat: number }>('hold', { version: 1, by: { seat: 'seat' } });
+const ticket = tenant('venue').space<{ seat: number }>('ticket');
+const note = space<{ seat: number }>('note');
+const lengthOf = async (rows) => (await rows.toArray()).length;
+
+function stopSweeper(): void {
+  const spy = vi.spyOn(Sweeper.prototype, 'tick').mockImplementation(() => {});
+  onTestFinished(() => spy.mockRestore());
+}
+
+describe('a key that had expired when the call began', () => {
+  const resumed = async (db, selector) => {
+    const first = db.list(selector, { limit: 2 });
+    return (await lengthOf(first)) + (await lengthOf(db.list(selector, { cursor: first.cursor })));
+  };
+  const calls = {
+    list: (db, selector) => lengthOf(db.list(selector, { pageSize: 2 })),
+    reverse: (db, selector) => lengthOf(db.list(selector, { pageSize: 2, reverse: true, keysOnly: true })),
+    page: async (db, selector) => (await db.page(selector, { pageSize: 2, limit: 20 })).rows.length,
+    count: (db, selector) => db.count(selector),
+    resumed,
+  };
+
+  it.each([
+    ['a space', note, (seat) => (seat < 5 ? note(seat) : note.family('a')(seat))],
+    ['an index', hold.by.seat.range(), hold],
+    ['all tenants', ticket.all, (seat) => ticket.in(seat >> 2)(seat)],
+  ])('is in no later page of %s', (_name, selector, keyOf) => {
+    stopSweeper();
+    return simulate({ nodes: 3 }, async ({ db, sleep }) => {
+      for (const [name, call] of Object.entries(calls)) {
+        for (let seat = 0; seat < 10; seat++)
+          await db.set(keyOf(seat), { seat }, seat >= 3 && seat < 7 ? { expireInMs: 500 } : {});
+        await sleep(501);
+        expect([name, await call(db, selector)]).toEqual([name, 6]);
+      }
+    });
+  });
+
+  it.each([false, true])('is in no later page of a count (nodes of 0.7.0: %s)', (isOlder) => {
+    stopSweeper();
+    const spy = vi.spyOn(Router.prototype, 'hasMemberBelow').mockImplementation((level) => isOlder && level > 6);
+    onTestFinished(() => spy.mockRestore());
+    return simulate({ nodes: 1 }, async ({ db, sleep }) => {
+      await db.setMany(Array.from({ length: 1_200 }, (_, i) => [['n', i], i, i < 1_100 ? {} : { expireInMs: 500 }]));
+      await sleep(501);
+      expect(await db.count(['n'])).toBe(1_100);
+    });
+  });
+
+  it('differs from one that expires, or is renewed, during a slow loop', () =>
+    simulate({ nodes: 1 }, async ({ db, sleep }) => {
+      await db.count([]); // The first list waits for the timeline.
+      for (const i of [1, 2, 3]) await db.set(['n', i], i, { expireInMs: i === 2 ? 30 : 1_000 });
+      const list = db.list(['n'], { pageSize: 1 });
+      await list.next();
+      await db.expire(['n', 2], null);
+      await sleep(2_000);
+      expect((await list.toArray()).map(({ value }) => value)).toEqual([2, 3]);
+    }));
+});
 
 describe('an expired key', () => {
   it.each([false, true])('is in no page of a transaction (reverse: %s)', (reverse) =>

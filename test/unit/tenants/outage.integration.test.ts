@@ -6,7 +6,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { spaceKeyPrefix } from '../../../client/formats/space-record.ts';
 import { connect } from '../../../client/index.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
-import { presentLagMs } from '../../../client/ranges/pages.ts';
+import { presentLagMs } from '../../../client/ranges/expired.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { untilWhole, useClusters } from '../../cluster/harness.ts';
 import { runInProcess } from '../cli/in-process.ts';

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { BytePool } from '../../../client/wire/values/byte-pool.ts';
 import { ExpiryKind, withExpiry } from '../../../client/wire/values/expiry.ts';
 import { isPackedRows, packRows, summaryOf, unpackRows } from '../../../client/wire/messages/packed-rows.ts';
 import { EXPIRED, type PackedRows, type Rows } from '../../../client/wire/messages/range-messages.ts';
@@ -38,24 +37,3 @@ it.each([0, 1])(
     expect(numbers.filter((number) => !Number.isSafeInteger(number) || number < 0)).toEqual([]);
   },
 );
-
-it('pooled copies overlap neither their source nor one another, and are aligned', () => {
-  const source = Uint8Array.from({ length: 1_100 }, (_, at) => at * 7).subarray(3);
-  const pool = new BytePool();
-  const expected = Array.from({ length: 512 }, (_, at) => source.slice(at, 2 * at + 1));
-  const copies = expected.map(({ length }, at) => pool.copy(source, at, length)!);
-  source.fill(0);
-  expect(copies.filter((copy, at) => Buffer.compare(copy, expected[at]!) !== 0 || copy.byteOffset % 8 !== 0)).toEqual(
-    [],
-  );
-});
-
-it('a pooled copy survives the transfer of its neighbour, which Node.js copies or refuses depending on its version', async () => {
-  const pool = new BytePool();
-  const first = pool.copy(x, 0, 1)!;
-  const second = pool.copy(x, 0, 1)!;
-  await Promise.allSettled([
-    Promise.resolve().then(() => structuredClone(first, { transfer: [first.buffer as ArrayBuffer] })),
-  ]);
-  expect(second).toEqual(Uint8Array.from(x));
-});
