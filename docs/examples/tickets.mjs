@@ -1,11 +1,11 @@
 // The data model of a ticket shop. ../data-modelling.md explains it, and demo.mjs uses it.
 import { queue, space } from 'dtp-cluster';
 
-export const show = space('show', { version: 1 });
-export const seatsLeft = space('seats-left', { version: 1 });
-export const takings = space('takings', { version: 1 });
-export const booking = space('booking', { version: 1, by: { buyer: 'buyerId' } });
-export const buyer = space('buyer', { version: 1, by: { email: { lowerCase: 'email' } }, unique: ['email'] });
+export const show = space('show');
+export const seatsLeft = space('seats-left');
+export const takings = space('takings');
+export const booking = space('booking', { by: { buyer: 'buyerId' } });
+export const buyer = space('buyer', { by: { email: { lowerCase: 'email' } }, unique: ['email'] });
 export const ticketMails = queue('ticket-mails');
 
 export function announce(db, showId, { title, cents, seats }) {
