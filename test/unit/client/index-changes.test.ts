@@ -3,12 +3,13 @@ import { expect, it, vi } from 'vitest';
 import { space } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { scenario, upTo } from '../queues/helpers.ts';
+import { atLevel6 } from '../schemas/programs.ts';
 
 const ids = async (rows) => (await rows.toArray()).map(({ key }) => key[1]).sort();
 const withMail = (mail, options = {}) => space('user', { by: { mail }, ...options });
 
 it.each([true, false])('finds each row once while writers disagree on unique, which was %s', (wasUnique) =>
-  scenario(async ({ db, random }) => {
+  atLevel6(async ({ db, random }) => {
     const warn = vi.spyOn(routerOf(db).environment, 'warn');
     const versions = [wasUnique, !wasUnique].map((is) => withMail((u) => u.mail, { unique: is ? ['mail'] : [] }));
     const mails = new Map();
@@ -17,9 +18,12 @@ it.each([true, false])('finds each row once while writers disagree on unique, wh
       for (let step = 0; step < 40; step++) {
         const id = random.pick(upTo(4));
         const mail = random.pick([...'abc']);
-        await db.set(random.pick(versions)(id), { mail }).then(
+        const writer = random.pick(versions);
+        // The index may not be built for the writer that differs from the reader.
+        const refusals = ['unique-violation', ...(writer === reader ? [] : ['index-not-built'])];
+        await db.set(writer(id), { mail }).then(
           () => mails.set(id, mail),
-          (error) => error.code === 'unique-violation' || Promise.reject(error),
+          (error) => refusals.includes(error.code) || Promise.reject(error),
         );
         const lookup = reader.by.mail.equals(mail);
         const expected = [...mails.keys()].filter((each) => mails.get(each) === mail).sort();
@@ -35,7 +39,7 @@ it.each([true, false])('finds each row once while writers disagree on unique, wh
 );
 
 it('names the row for which an index function throws, and what reindex has done before', () =>
-  scenario(async ({ db }) => {
+  atLevel6(async ({ db }) => {
     const warn = vi.spyOn(routerOf(db).environment, 'warn').mockImplementation(() => {});
     const user = withMail((u) => u.mail.toLowerCase());
     const details = { key: ['user', 500], index: 'mail' };
@@ -70,22 +74,20 @@ it('calls a function of one parameter no more often than one of two', () =>
 const withFlag = (u, keepCase = false) => (keepCase ? u.mail : u.mail.toLowerCase());
 const withSuffix = (u, suffix = '') => u.mail + suffix;
 it.each([
-  { fn: withFlag, value: 'Ann', warnings: 1 },
-  { fn: withFlag.bind(null), value: 'Ann', warnings: 1 },
-  { fn: withFlag, passKey: false, value: 'ann', warnings: 0 },
-  { fn: (u, form = 'NFC') => u.mail.normalize(form), value: 'Ann', warnings: 1 },
-  { fn: withFlag, passKey: true, value: 'Ann', warnings: 0 },
-  { fn: withSuffix, value: 'Annuser,7', warnings: 1 },
-  { fn: withSuffix, passKey: false, value: 'Ann', warnings: 0 },
-  { fn: (_u, key = []) => key[1], value: 7, warnings: 1 },
-  { fn: (_u, key = []) => key, value: 'user', warnings: 1 },
-  { fn: (...args) => args[1][1], value: 7, warnings: 0 },
-])('indexes $value with an optional second parameter and passKey $passKey', ({ fn, passKey, value, warnings }) => {
-  return scenario(async ({ db }) => {
-    const warn = vi.spyOn(routerOf(db).environment, 'warn').mockImplementation(() => {});
+  { fn: withFlag, value: 'Ann' },
+  { fn: withFlag.bind(null), value: 'Ann' },
+  { fn: withFlag, passKey: false, value: 'ann' },
+  { fn: (u, form = 'NFC') => u.mail.normalize(form), passKey: false, value: 'Ann' },
+  { fn: withFlag, passKey: true, value: 'Ann' },
+  { fn: withSuffix, value: 'Annuser,7' },
+  { fn: withSuffix, passKey: false, value: 'Ann' },
+  { fn: (_u, key = []) => key[1], value: 7 },
+  { fn: (_u, key = []) => key, value: 'user' },
+  { fn: (...args) => args[1][1], value: 7 },
+])('indexes $value with an optional second parameter and passKey $passKey', ({ fn, passKey, value }) =>
+  scenario(async ({ db }) => {
     const user = withMail(fn, { passKey });
     await db.set(user(7), { mail: 'Ann' });
     expect(await db.count(user.by.mail.equals(value))).toBe(1);
-    expect(warn).toHaveBeenCalledTimes(warnings);
-  });
-});
+  }),
+);

@@ -1,10 +1,10 @@
 /** Lookups with input from outside, bounds of another type, forged entries, and writers that do not know an index. */
 import { inspect } from 'node:util';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { featurePrefix, space } from '../../../client/index.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
-import { routerOf } from '../../../client/router-of.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { atLevel6 } from '../schemas/programs.ts';
 
 const define = () =>
   space('user', { by: { token: (u) => u.token, age: (u) => u.age, place: (u) => [u.city, u.age] }, unique: ['token'] });
@@ -12,12 +12,6 @@ const user = define();
 const ids = async (rows) => (await rows.toArray()).map(({ key }) => key[1]);
 const invalid = { code: 'invalid-argument' };
 const run = (fn, options = {}) => simulate({ nodes: 1, ...options }, fn);
-
-function warningsOf(db) {
-  const warnings = [];
-  vi.spyOn(routerOf(db).environment, 'warn').mockImplementation((text) => void warnings.push(text));
-  return warnings;
-}
 
 describe('an object in place of a value', () => {
   it('is refused by equals, as a value is by range', () => {
@@ -102,7 +96,7 @@ describe('a bound of another type', () => {
 });
 
 it('an entry that does not point into its space finds, deletes and blocks nothing, and reindex removes it', async () => {
-  await run(async ({ db }) => {
+  await atLevel6(async ({ db }) => {
     const [family] = featurePrefix('index', 'user');
     const outside = [['staff', 1], [['staff', 'user'], 1], ['user\0', 1], ['users']];
     const bytes = (key) => Buffer.from(encodeKey(key), 'latin1');
@@ -110,6 +104,7 @@ it('an entry that does not point into its space finds, deletes and blocks nothin
     await db.set(user(0), { token: 'own' });
     for (const [token, key] of outside.entries()) await db.set(key, { token });
     for (const [token, value] of values.entries()) await db.set([[...family, 'token', token]], value);
+    await db.finishUpgrade();
     for (const token of values.keys()) expect(await db.first(user.by.token.equals(token))).toBeUndefined();
     expect(await db.transaction((tx) => ids(tx.list(user.by.token.range(), { pageSize: 2, reverse: true })))).toEqual([
       0,
@@ -129,15 +124,13 @@ describe('a write without the definition', () => {
     ['expire', (db) => db.expire(['user', 1], null)],
     ['deleteAll', (db) => db.deleteAll(['user'])],
     ['an older definition', (db) => db.set(older(2), {})],
-  ])('is reported at once by a handle that has used the index: %s', async (_, write) => {
+  ])('is refused: %s', async (_, write) => {
     await run(async ({ db }) => {
-      const warnings = warningsOf(db);
       await db.set(user(1), { age: 1 });
       await db.set(['users', 1], {});
-      await db.deleteAll(user.family('eu'));
-      expect(warnings).toEqual([]);
-      await write(db);
-      expect(warnings).toContainEqual(expect.stringMatching(/written without the index 'age'/));
+      await expect(write(db)).rejects.toMatchObject({ code: 'space-outdated' });
+      expect(await ids(db.list(user))).toEqual([1]);
+      expect(await db.reindex(user, { dryRun: true })).toEqual({ rows: 1, added: 0, removed: 0 });
     });
   });
 });
@@ -181,7 +174,7 @@ it('lookups are refused if a missing permission keeps the first write from build
     async ({ cluster }) => {
       const db = await cluster.connect({ user: 'app' });
       for (const id of [1, 2]) await db.set(user(id), { age: id });
-      await expect(db.count(user.by.age.equals(1))).rejects.toThrow('db.reindex(space) builds it');
+      await expect(db.count(user.by.age.equals(1))).rejects.toThrow('db.migrate(space) builds it');
     },
     { roles: { app: { read: prefixes, write: prefixes } }, users: { app: ['app'] } },
   );

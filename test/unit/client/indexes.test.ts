@@ -4,6 +4,7 @@ import { z } from 'zod';
 import { featurePrefix, space } from '../../../client/index.ts';
 import { simulate } from '../../../node/testing/index.ts';
 import { apiNodes } from '../../nodes.ts';
+import { atLevel6 } from '../schemas/programs.ts';
 
 const by = {
   email: (u) => u.email,
@@ -18,6 +19,7 @@ const states = Object.keys(by).length;
 const ids = async (rows) => (await rows.toArray()).map(({ key }) => key[1]);
 const run = (fn, options = {}) => simulate({ nodes: apiNodes, ...options }, fn);
 const clean = (rows) => ({ rows, added: 0, removed: 0 });
+const notBuilt = (index) => ({ code: 'index-not-built', details: { space: 'user', index } });
 
 describe('an index', () => {
   it('follows set, delete, deleteAll and transactions, and finds rows with their own keys', async () => {
@@ -72,12 +74,13 @@ describe('an index', () => {
   });
 
   it('gives `first` the first row of `list`, also if the value is a prefix or its entry is stale', async () => {
-    await run(async ({ db }) => {
+    await atLevel6(async ({ db }) => {
       const seat = space('seat', { by: { place: (s) => s.place }, unique: ['place'] });
       const places = ['a', ['a', 1], ['b', 2], ['b', 1], 'stale', 'deleted'];
       for (const [id, place] of places.entries()) await db.set(seat(id), { place }, { expireInMs: 60_000 });
       await db.set(['seat', 4], { place: 'moved' });
       await db.delete(['seat', 5]);
+      await db.finishUpgrade();
       const found = [];
       for (const parts of [['a'], ['a', 1], ['b'], ['stale'], ['deleted'], ['absent'], [], ['a', { after: 0 }]]) {
         const isRange = parts.length === 0 || typeof parts.at(-1) === 'object';
@@ -122,7 +125,8 @@ describe('an index', () => {
       expect(await db.reindex(user, { dryRun: true })).toEqual(clean(3));
       await sleep(10_000);
       expect(await ids(db.list(user.by.city.equals('Oslo')))).toEqual([2]);
-      expect(await db.count(entries)).toBe(states + 2);
+      // Row 2 has entries for email, city and place.
+      expect(await db.count(entries)).toBe(states + 3);
     });
   });
 
@@ -177,29 +181,44 @@ describe('an index', () => {
     });
   });
 
-  it('says that it is not built, until reindex has built it', async () => {
-    await run(async ({ db }) => {
-      await db.set(['user', 1], { email: 'a', city: 'Oslo' });
-      await db.set(user(2), { email: 'b', city: 'Oslo' });
-      const before = await db.snapshot();
-      const notBuilt = { code: 'index-not-built', details: { space: 'user', index: 'city' } };
-      await expect(db.count(user.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
-      await expect(db.transaction((tx) => tx.count(user.by.city.equals('Oslo')))).rejects.toMatchObject(notBuilt);
-      expect(await db.reindex(user, { dryRun: true })).toEqual({ rows: 2, added: 2, removed: 0 });
-      await expect(db.count(user.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
-      await db.reindex(user);
-      expect(await ids(db.list(user.by.city.equals('Oslo')))).toEqual([1, 2]);
-      await expect(before.count(user.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
-      await before.close();
+  describe.each([
+    // From level 7 on, a row without `joined` has an entry in `place` too.
+    { level: 6, runAt: atLevel6, perRow: 2 },
+    { level: 7, runAt: run, perRow: 3 },
+  ])('over existing rows at level $level', ({ runAt, perRow }) => {
+    it('says that it is not built, until reindex has built it', async () => {
+      await runAt(async ({ db }) => {
+        await db.set(['user', 1], { email: 'a', city: 'Oslo' });
+        await db.set(user(2), { city: 'Oslo' });
+        const before = await db.snapshot();
+        await expect(db.count(user.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt('city'));
+        await expect(db.transaction((tx) => tx.count(user.by.city.equals('Oslo')))).rejects.toMatchObject(
+          notBuilt('city'),
+        );
+        await expect(db.set(user(2), { email: 'b', city: 'Oslo' })).rejects.toMatchObject(notBuilt('email'));
+        expect(await db.reindex(user, { dryRun: true })).toEqual({ rows: 2, added: perRow, removed: 0 });
+        await expect(db.count(user.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt('city'));
+        await db.reindex(user);
+        await db.set(user(2), { email: 'b', city: 'Oslo' });
+        expect(await ids(db.list(user.by.city.equals('Oslo')))).toEqual([1, 2]);
+        await expect(before.count(user.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt('city'));
+        await before.close();
+      });
+    });
+  });
+
+  it('is not built as unique over duplicates', async () => {
+    await atLevel6(async ({ db }) => {
+      for (const id of [1, 2]) await db.set(user(id), { city: 'Oslo' });
       const stricter = space('user', { by: { city: by.city }, unique: ['city'] });
-      await expect(db.count(stricter.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
+      await expect(db.count(stricter.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt('city'));
       await expect(db.reindex(stricter)).rejects.toMatchObject({ code: 'unique-violation' });
-      await expect(db.count(stricter.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
+      await expect(db.count(stricter.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt('city'));
     });
   });
 
   it('hides stale entries after writes without the definition, and reindex repairs them', async () => {
-    await run(async ({ db }) => {
+    await atLevel6(async ({ db }) => {
       for (const id of [1, 2, 3]) await db.set(user(id), { email: `${id}`, city: 'Oslo' });
       await db.set(['user', 1], { email: 'x', city: 'Rome' });
       await db.delete(['user', 2]);

@@ -12,7 +12,7 @@ const row = space<{ n: unknown }>('row', { by: { n: ({ n }) => n } });
 const rows = (count) => Array.from({ length: count }, (_, n) => [row(n), { n }]);
 
 it.each([
-  ['deleteAll of a range', (db, options) => db.deleteAll(['row'], options)],
+  ['deleteAll of a range', (db, options) => db.deleteAll(row, options)],
   ['deleteAll of a lookup', (db, options) => db.deleteAll(row.by.n.range({ start: 0 }), options)],
 ])('an interrupted %s reports what it has deleted', (_name, call) =>
   simulate({ nodes: 1 }, async ({ db }) => {

@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Peer } from '../../../client/connection/peer.ts';
 import { featurePrefix, space } from '../../../client/index.ts';
+import { stateKeyOf } from '../../../client/keys/indexes.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { ListPages } from '../../../client/ranges/list-pages.ts';
 import { Cache } from '../../../client/transaction/cache.ts';
@@ -301,11 +302,11 @@ describe('a lookup', () => {
   it('gets its rows with the entries, and has them validated', () =>
     run(async ({ db, other, cluster }) => {
       await other.set(user(1), { city: 'Oslo' });
-      const unaware = await cluster.connect();
+      const writer = await cluster.connect();
       const outcome = await counted(db, async (tx, nth) => {
         const found = await inOslo(tx);
         // This leaves the entries unchanged, so only the row shows the conflict.
-        if (nth === 1) await unaware.set(['user', 1], { city: 'Oslo', age: 7 });
+        if (nth === 1) await writer.set(user(1), { city: 'Oslo', age: 7 });
         return found;
       });
       expect(outcome).toEqual({ result: [{ city: 'Oslo', age: 7 }], runs: 2, reads: 0, pages: 1 });
@@ -320,13 +321,14 @@ describe('a lookup', () => {
         const ann = await cluster.connect({ user: 'ann' });
         await expect(ann.transaction(inOslo)).rejects.toMatchObject({ code: 'not-allowed' });
         await expect(inOslo(ann)).rejects.toMatchObject({ code: 'not-allowed' });
-        const named = space('user', { by: { name: (row) => row.name }, unique: ['name'] });
-        await db.reindex(named);
+        const named = space('user', { version: 2, by: { name: (row) => row.name }, unique: ['name'] });
+        await db.migrate(named);
         await db.set(named.family('us')(2), { name: 'Bob' });
         await expect(ann.first(named.by.name.equals('Bob'))).rejects.toMatchObject({ code: 'not-allowed' });
-        expect(offer.mock.calls.flat(2).filter((field) => typeof field === 'string')).toEqual([
-          encodeKey(user.family('eu')(1)),
-        ]);
+        const offered = offer.mock.calls.flat(2).filter((field) => typeof field === 'string');
+        expect(new Set(offered)).toEqual(
+          new Set([stateKeyOf('user', 'city'), user.family('eu')(1)].map((key) => encodeKey(key))),
+        );
       },
       { roles: { eu: { read: [[['user', 'eu']], featurePrefix('index', 'user')] } }, users: { ann: ['eu'] } },
     ));
@@ -335,7 +337,7 @@ describe('a lookup', () => {
     run(async ({ db, other }) => {
       const named = space('named', { by: { name: (row) => row.name }, unique: ['name'] });
       await db.set(named(1), { name: 'Bob' });
-      const stranded = await strand(other, (tx) => tx.set(['named', 1], { name: 'Bob', age: 7 }));
+      const stranded = await strand(other, (tx) => tx.set(named(1), { name: 'Bob', age: 7 }));
       const release = vi.spyOn(AdmittedReads.prototype, 'releaseCapacity');
       await expect(db.first(named.by.name.equals('Bob'), { timeoutMs: 300 })).rejects.toThrow(/held/);
       expect(release).toHaveBeenCalled();

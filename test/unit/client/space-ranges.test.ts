@@ -129,19 +129,21 @@ it('space.from gives a plain key its schema and indexes back', async () => {
   });
 });
 
-it('a key that has travelled in a message warns that it skips the indexes, on a handle that has not used them', async () => {
-  await simulate({ nodes: 1 }, async ({ db, cluster, sleep }) => {
+it('a key that has travelled in a message is refused until it has its space again', async () => {
+  await simulate({ nodes: 1 }, async ({ db, cluster }) => {
     const user = space('user', { by: { city: (row) => row.city } });
     const moves = queue('moves');
     await db.set(user(1), { city: 'Oslo' });
     await db.enqueue(moves, user(1));
     const other = await cluster.connect();
-    const warn = vi.spyOn(routerOf(other).environment, 'warn').mockImplementation(() => {});
-    const worker = other.work(moves, (job) => job.done((tx) => tx.set(job.message, { city: 'Rome' })));
+    let refusal;
+    const worker = other.work(moves, async (job) => {
+      refusal = await other.set(job.message, { city: 'Bern' }).catch((error) => error);
+      await job.done((tx) => tx.set(user.from(job.message), { city: 'Rome' }));
+    });
     await worker.idle();
-    await Promise.all([worker.stop(), sleep(100)]);
-    expect(warn.mock.calls).toEqual([
-      [expect.stringMatching(/without the index 'city'.*space\.from/), 'DTP_INDEX_BYPASSED'],
-    ]);
+    await worker.stop();
+    expect(refusal).toMatchObject({ code: 'space-outdated', message: expect.stringContaining('plain key') });
+    expect(await keysOf(db.list(user.by.city.equals('Rome')))).toEqual([user(1)]);
   });
 });

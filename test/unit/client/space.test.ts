@@ -77,12 +77,12 @@ describe('a space with a schema', () => {
 
   it('fills in defaults, also for values stored earlier, and refuses stored values that are invalid', async () => {
     await everywhere({ nodes: apiNodes }, async ({ db }) => {
+      await db.set(['mail', 2], { to: 'd@e.f' });
+      await db.set(['mail', 3], 'a text');
       await db.set(mail(1), { to: 'a@b.c' });
       expect(await db.get(['mail', 1])).toEqual({ to: 'a@b.c', lines: [] });
-      await db.set(['mail', 2], { to: 'd@e.f' });
       expect(await db.get(mail(2))).toEqual({ to: 'd@e.f', lines: [] });
       expect(await db.transaction((tx) => tx.entry(mail(2)))).toMatchObject({ value: { lines: [] } });
-      await db.set(['mail', 3], 'a text');
       const message = expect.stringContaining("The stored value of [ 'mail', 3 ]") as string;
       await expect(db.get(mail(3))).rejects.toMatchObject({ code: 'value-invalid', message });
       expect(await db.get(mail(4))).toBeUndefined();

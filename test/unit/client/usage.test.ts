@@ -25,7 +25,8 @@ const loose = [
 it('counts by space, index, feature and family, within the rights of the user', async () => {
   const roles = { tenant: { read: [[['ticket', 'acme']], [['ticket', 'acme'], 1], ['ticket', 0]] }, none: {} };
   await simulate({ nodes: apiNodes, roles, users: { ann: ['tenant'], bob: ['none'] } }, async ({ db, cluster }) => {
-    await db.setMany([...plain, ...acme, ...bolt, ...notes, ...loose]);
+    await db.setMany([...notes, ...loose]);
+    await db.setMany([...plain, ...acme, ...bolt]);
     await db.enqueue(queue('mails'), 'hello');
     const usage = await db.usage({ families: 1 });
     expect(usage).toMatchObject({

@@ -1,9 +1,7 @@
-/** The options of a versioned space, the fingerprints of its indexes, and the conversion of rows when they are read. */
-import { runInThisContext } from 'node:vm';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+/** The options of a versioned space, and the conversion of rows when they are read. */
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { space } from '../../../client/index.ts';
-import { spaceOf } from '../../../client/keys/space.ts';
 import { outdated, run, versionOf } from './programs.ts';
 
 const same = (row) => row;
@@ -12,8 +10,8 @@ describe('the options', () => {
   it.each([
     [{ version: 0 }, /version: a whole number from 1 to 65535/],
     [{ version: '2' }, /version: a whole number/],
-    [{ migrations: { 2: same } }, /version: a number, in a space with migrations/],
-    [{ version: 2, migrations: { 2: same }, migrate: same }, /migrate: either this or migrations/],
+    [{ migrations: { 2: same } }, /up to the space's version 1/],
+    [{ version: 2, migrations: { 2: same }, migrate: same }, /migrate: either this or functions in migrations/],
     [{ version: 2, migrations: [same] }, /migrations: an object/],
     [{ version: 2, migrations: { 3: same } }, /up to the space's version 2/],
     [{ version: 2, migrations: { 1: same } }, /above 1/],
@@ -23,86 +21,6 @@ describe('the options', () => {
     [{ version: 2, migrations: { 2: { keepsIndexes: ['owner'] } } }, /names from by/],
   ])('%j are refused', (options, message) => {
     expect(() => space('ticket', z.unknown(), options)).toThrow(message);
-  });
-});
-
-describe('the fingerprint of an index', () => {
-  const of = (fn) => spaceOf(space('s', { by: { i: fn } })()).indexes[0].fingerprint;
-  const ofSource = (source) => of(runInThisContext(`(${source})`));
-
-  it.each([
-    [
-      '(t) => t.a?.b ?? t.c',
-      'function (e) { var n, r; return null !== (r = null == (n = e.a) ? void 0 : n.b) && void 0 !== r ? r : e.c }',
-    ],
-    ['(t) => `${t.a}:${t.b}`', 'function (t) { return "".concat(t.a, ":").concat(t.b) }', '(t) => t.a + ":" + t.b'],
-    [
-      '(t) => t.a?.trim?.()',
-      '(t) => { var a = t.a, f = a == null ? void 0 : a.trim; return f == null ? void 0 : f.call(a) }',
-    ],
-    ['(t) => [t.a, t.b]', '({ b, a }) => [a, b]'],
-    ['(t) => t.a', '(t, key) => t.a ?? null'],
-  ])('is the same for other builds of %s', (...sources) => {
-    expect(new Set(sources.map(ofSource)).size).toBe(1);
-  });
-
-  it('is the same in all time zones for functions that parse dates', () => {
-    onTestFinished(() => void vi.unstubAllEnvs());
-    const functions = [
-      (t) => Date.parse(t.at),
-      (t) => new Date(`${t.a.at}`),
-      (t) => t.month && Date.parse(`${t.month}-01`),
-    ];
-    const [west, east] = ['America/Los_Angeles', 'Asia/Tokyo'].map((zone) => {
-      vi.stubEnv('TZ', zone);
-      return { offset: new Date(0).getTimezoneOffset(), fingerprints: functions.map(of) };
-    });
-    expect([west.offset, east.offset]).toEqual([480, -540]);
-    expect(west.fingerprints).toEqual(east.fingerprints);
-  });
-
-  it('differs for the usual edits', () => {
-    const functions = [
-      (t) => t.email,
-      (t) => t.name,
-      (t) => t.email.toLowerCase(),
-      (t) => t.name.toLowerCase(),
-      (t) => t.email.trim().toLowerCase(),
-      (t) => t.email ?? '',
-      (t) => t.address.city,
-      (t) => t.address.city.toUpperCase(),
-      (t) => [t.a, t.b],
-      (t) => [t.b, t.a],
-      (t) => t.price * 100,
-      (t) => t.price * 10,
-      (t) => t.opened.getUTCFullYear(),
-      (t) => new Set(t.tags.map((tag) => tag.toLowerCase())),
-      (t, key) => key[1],
-    ];
-    expect(new Set(functions.map(of)).size).toBe(functions.length);
-  });
-
-  it('exists for functions with loops', () => {
-    const nights = ({ from, to }) => {
-      const days = new Set();
-      for (let day = from; day <= to; day += 86_400_000) days.add(day);
-      return days;
-    };
-    const root = (node) => {
-      while (node.parent) node = node.parent;
-      return node.id;
-    };
-    expect(of(nights)).not.toBe(of(root));
-  });
-
-  it('never changes, because it is stored', () => {
-    expect([(t) => t.email.toLowerCase(), (t) => [t.a.b, t.c], (t) => `${t.day}`].map(of)).toMatchInlineSnapshot(`
-      [
-        "eefc41e328e70fdf",
-        "8daa8eb795a4146a",
-        "dff2595a4ebe458b",
-      ]
-    `);
   });
 });
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { space } from '../../../client/index.ts';
 import { stateKeyOf } from '../../../client/keys/indexes.ts';
-import { inCluster } from '../backup/scene.ts';
+import { atLevel6 } from './programs.ts';
 
 const before = space('shop', { by: { city: (row) => row.city, size: (row) => row.size } });
 const changes = {
@@ -16,7 +16,7 @@ it.each([
   { change: 'changes', hasRows: true },
 ])('an older program misses no row that the new version writes: %o', async ({ change, hasRows }) => {
   const after = space('shop', { version: 2, by: changes[change] });
-  await inCluster(async ({ db, cluster, sleep }) => {
+  await atLevel6(async ({ db, cluster, sleep }) => {
     const [reader, migrator, writer] = await Promise.all([cluster.connect(), cluster.connect(), cluster.connect()]);
     await db.set(before(1), { city: 'Oslo', size: 1 });
     if (!hasRows) await db.delete(before(1));
@@ -33,7 +33,7 @@ it.each([
 it('a writer does not wait for a migration that only adds an index', async () => {
   const by = { city: (row) => row.city, size: (row) => row.size, name: (row) => row.name };
   const after = space('shop', { version: 1, by });
-  await inCluster(async ({ db, cluster, sleep }) => {
+  await atLevel6(async ({ db, cluster, sleep }) => {
     const [migrator, writer] = await Promise.all([cluster.connect(), cluster.connect()]);
     await db.set(before(1), { city: 'Oslo', size: 1, name: 'a' });
     void migrator.migrate(after);
@@ -47,7 +47,7 @@ it('a writer does not wait for a migration that only adds an index', async () =>
 
 it('the first writers of a later version wait for the readers of an empty space', async () => {
   const after = space('shop', { version: 2, by: changes.changes });
-  await inCluster(async ({ db, cluster, sleep }) => {
+  await atLevel6(async ({ db, cluster, sleep }) => {
     const [reader, first, second] = await Promise.all([cluster.connect(), cluster.connect(), cluster.connect()]);
     await db.set(before(1), { city: 'Oslo', size: 1 });
     await db.delete(before(1));
@@ -65,8 +65,8 @@ it('the first writers of a later version wait for the readers of an empty space'
 it.each([true, false])(
   'a first writer waits for the readers of an index that reindex drops, rows: %s',
   async (hasRows) => {
-    const after = space('shop', { version: 2, by: changes.drops });
-    await inCluster(async ({ db, cluster, sleep }) => {
+    const after = space('shop', { version: 2, by: changes.drops, migrations: { 2: { keepsIndexes: ['size'] } } });
+    await atLevel6(async ({ db, cluster, sleep }) => {
       const [reader, dropper, writer] = await Promise.all([cluster.connect(), cluster.connect(), cluster.connect()]);
       await db.set(before(1), { city: 'Oslo', size: 1 });
       if (!hasRows) await db.delete(before(1));
@@ -87,7 +87,7 @@ it.each([true, false])(
 );
 
 it('reindex builds an index again after its drop was interrupted', async () => {
-  await inCluster(async ({ db, cluster, sleep }) => {
+  await atLevel6(async ({ db, cluster, sleep }) => {
     const dropper = await cluster.connect();
     await db.set(before(1), { city: 'Oslo', size: 1 });
     void dropper.reindex(space('shop', { by: changes.drops }), { drop: ['city'] });
@@ -100,7 +100,7 @@ it('reindex builds an index again after its drop was interrupted', async () => {
 
 it('an aborted drop makes no later writer wait', async () => {
   const after = space('shop', { version: 1, by: changes.drops });
-  await inCluster(async ({ db, sleep }) => {
+  await atLevel6(async ({ db, sleep }) => {
     await db.set(before(1), { city: 'Oslo', size: 1 });
     const stop = new AbortController();
     void sleep(100).then(() => stop.abort());
@@ -112,7 +112,7 @@ it('an aborted drop makes no later writer wait', async () => {
 
 it('a migration does not end the wait of a first writer', async () => {
   const after = space('shop', { version: 2, by: changes.changes });
-  await inCluster(async ({ db, cluster, sleep }) => {
+  await atLevel6(async ({ db, cluster, sleep }) => {
     const [reader, writer] = await Promise.all([cluster.connect(), cluster.connect()]);
     await db.set(before(1), { city: 'Oslo', size: 1 });
     await db.delete(before(1));

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { claimsOf } from '../../../client/data/spaces/claims.ts';
 import { featurePrefix, space, tenant } from '../../../client/index.ts';
 import { IndexComparison } from '../../../client/data/passes/index-comparison.ts';
-import { run } from './programs.ts';
+import { atLevel6, run } from './programs.ts';
 
 const ids = Array.from({ length: 30 }, (_, id) => id);
 const Item = z.object({ code: z.string(), shelf: z.number(), price: z.number() });
@@ -111,7 +111,7 @@ it('reads the entries of an index once if nothing is written meanwhile', () =>
   }));
 
 it('gives entries the expiry that a plain write has given their row', () =>
-  run(async ({ db }) => {
+  atLevel6(async ({ db }) => {
     await db.set(define({})(1), { code: 'a', shelf: 0, price: 1 }, { expireInMs: 60_000 });
     await db.expire(['item', 1], null);
     await db.migrate(first);
@@ -140,6 +140,7 @@ it('removes the entries of a row that the function of a higher version rejects',
 it('leaves the unique value of another row alone when a changed schema deletes a row', () =>
   run(async ({ db }) => {
     await db.setMany(['a', 'A'].map((code, id) => [first(id), { code, shelf: 0, price: id }]));
-    await db.delete(define({ version: 1 }, Item.extend({ code: z.string().toLowerCase() }))(1));
+    const keeping = { version: 2, migrations: { 2: { keepsIndexes: true } } };
+    await db.delete(define(keeping, Item.extend({ code: z.string().toLowerCase() }))(1));
     expect((await db.first(first.by.code.equals('a')))?.key).toEqual(['item', 0]);
   }));

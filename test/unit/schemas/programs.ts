@@ -7,6 +7,9 @@ import { apiNodes } from '../../nodes.ts';
 
 export const run = (test, options = {}) => simulate({ nodes: apiNodes, ...options }, test);
 
+/** Until `db.finishUpgrade`, a definition that states no version shares its space with plain keys and other definitions. */
+export const atLevel6 = (test, options = {}) => run(test, { nodes: 1, upgradedFrom: 'sixth', ...options });
+
 export const outdated = (details = {}) => ({ code: 'space-outdated', details });
 
 export function warningsOf(db) {
@@ -20,5 +23,5 @@ export async function versionOf(db, key) {
   return schemaVersionOf((await db.transaction((tx) => tx.committedValue([...key]))).value);
 }
 
-/** With a row in it, no write puts a version of the space into force. */
+/** With a row in it, no write puts a version above 1 into force. */
 export const adopt = (db, name) => db.set([name, 'first'], {});
