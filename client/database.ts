@@ -44,8 +44,7 @@ import { sagaResult, unfinishedSagas, type SagaResultOptions, type UnfinishedSag
 import { runSaga } from './jobs/saga/runner.ts';
 import type { Saga } from './jobs/saga/saga.ts';
 import type { SagaResult } from './jobs/saga/state.ts';
-import type { Transaction } from './transaction-api.ts';
-import { transactionSetupOf } from './transaction-api-setup.ts';
+import { transactionSetupOf, type Transaction } from './transaction-api.ts';
 import type { ResultOptions } from './jobs/await-result.ts';
 import type { StatusPage } from './jobs/status-page.ts';
 import { workflowResult, Workflows } from './jobs/workflow/admin.ts';

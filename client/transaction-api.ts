@@ -3,6 +3,11 @@ import { OperationChecks } from './data/schemas/operation-checks.ts';
 import { routerOf } from './router-of.ts';
 import { Transaction as CoreTransaction, type TransactionParts } from './transaction/transaction.ts';
 import type { Entry } from './transaction/footprint.ts';
+import type { Router } from './connection/routing.ts';
+import { Ids } from './transaction/ids.ts';
+import { Numbers } from './transaction/numbers.ts';
+import type { TransactionSetup } from './transaction/transaction-setup.ts';
+import { repairAfter } from './data/schemas/refusals.ts';
 import type { Handle } from './data/handle.ts';
 import { cancel } from './jobs/queue/producer/cancel.ts';
 import { enqueue, tryEnqueue, type Enqueued, type EnqueueOptions } from './jobs/queue/producer/enqueue.ts';
@@ -228,6 +233,19 @@ export class Transaction extends CoreTransaction {
     if (lookup === undefined) return super.rowsOf(selector, options);
     return lookUp(this.db, this, lookup, selector, options);
   }
+}
+
+/** Makes what the transactions of one handle share. @internal */
+export function transactionSetupOf(db: Handle<Transaction>, router: Router): TransactionSetup<Transaction> {
+  return {
+    numbers: new Numbers(
+      (fn) => db.transaction(fn),
+      () => router.nowMs(),
+    ),
+    ids: new Ids(router.environment),
+    create: (parts) => new Transaction(parts, db),
+    repair: (refusal, footprint) => repairAfter(db, refusal, footprint),
+  };
 }
 
 /** The function may throw before it awaits this promise, which must not end the process. */

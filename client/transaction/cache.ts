@@ -16,7 +16,7 @@ import { Buffer } from 'node:buffer';
 import type { EncodedKey } from '../keys/keys.ts';
 import { hasExpiry } from '../wire/values/expiry.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
-import { StaleShares } from './stale-shares.ts';
+import { spacePrefixOf } from '../wire/placement/space-prefix.ts';
 
 /** Older than this, a value is rather asked for: functions had better not run on what was true long ago, even if they will run again. */
 const ageMsMax = 60_000;
@@ -138,4 +138,37 @@ function detached(value: Uint8Array): Uint8Array | string {
   const { buffer, byteOffset, byteLength } = value;
   if (byteLength === buffer.byteLength) return value;
   return (value instanceof Buffer ? value : Buffer.from(buffer, byteOffset, byteLength)).toString('latin1');
+}
+
+/** A space is forgotten below this share, about 500 current rows after a single stale one. */
+const shareMin = 1e-5;
+/** Further spaces share one average. That bounds the memory, and keys that begin with an ID learn from each other. */
+const spacesMax = 128;
+const otherSpaces = '\xff';
+
+/** For each space, the share of cached rows that other clients had changed by the time a transaction needed them. */
+export class StaleShares {
+  readonly #shares = new Map<string, number>();
+
+  get size(): number {
+    return this.#shares.size;
+  }
+
+  of(key: EncodedKey): number {
+    return this.#shares.size === 0 ? 0 : (this.#shares.get(this.#spaceOf(key)) ?? 0);
+  }
+
+  sample(key: EncodedKey, wasStale: boolean): void {
+    if (!wasStale && this.#shares.size === 0) return;
+    const space = this.#spaceOf(key);
+    const before = this.#shares.get(space) ?? 0;
+    const share = before + (Number(wasStale) - before) / knobs.cache.samples;
+    if (share < shareMin) this.#shares.delete(space);
+    else this.#shares.set(space, share);
+  }
+
+  #spaceOf(key: EncodedKey): string {
+    const space = spacePrefixOf(key);
+    return this.#shares.size < spacesMax || this.#shares.has(space) ? space : otherSpaces;
+  }
 }

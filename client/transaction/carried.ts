@@ -26,11 +26,6 @@ export function withoutReads(carried: Carried | null): Carried {
   return carried === null ? nothingCarried : { ...nothingCarried, presumed: carried.presumed };
 }
 
-/** A row from a replica that lags must not hide a newer one, or every attempt would lose. */
-export function newerOf(one: Offered | undefined, other: Offered | undefined): Offered | undefined {
-  return one === undefined || (other !== undefined && other.version > one.version) ? other : one;
-}
-
 /** Leaves out rows with an expiry, because only a node can tell whether they have expired by now. */
 export function offeredBy(rows: FlatRows, offered = new Map<EncodedKey, Offered>()): Map<EncodedKey, Offered> {
   for (let i = 0; i < rows.length; i += 3) {

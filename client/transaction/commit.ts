@@ -57,7 +57,12 @@ const resolveAttemptMs = 1_000;
 /** A coordinator that is no replica is one more way for the bytes, and all of them would go through its one network. */
 const gatheredBytesMax = 4_096;
 
+/** Coordinators of this level say whether the ledger records a commit. */
+const levelOfRecordedMarks = 7;
+
 export class Commit implements Exchange {
+  /** After the commit: whether the ledger records any of its keys. Undefined if the node that answered cannot say. */
+  isRecorded: boolean | undefined;
   readonly #router: Router;
   readonly #committer: Committer;
   /** Its arrays and values must not change, because each sending encodes them. */
@@ -273,6 +278,7 @@ export class Commit implements Exchange {
       case Tag.committed: {
         if (this.#router.holdsCommits) return;
         const { version, isLast } = fieldsOf(answer);
+        if (this.#stage === 'sent' && (peer.session?.peer.level ?? 0) >= levelOfRecordedMarks) this.isRecorded = namesOf(answer)['recorded'] === true;
         if (!this.#onlyReads) this.#router.onWritten?.();
         return this.#committer.committed(version, isLast, resultsIn(answer));
       }

@@ -56,7 +56,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   readonly #protocol: number | null;
   readonly #readsSnapshot: boolean;
   readonly #tenant: SelectedTenant | undefined;
-  readonly drawn: DrawnNumbers;
+  #drawn: DrawnNumbers | undefined;
   #attempts = 0;
   #attemptAtMs = 0;
   #phase: Phase = { at: 'over' };
@@ -78,7 +78,6 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   constructor(router: Router, run: (tx: Tx) => R | PromiseLike<R>, options: TransactionOptions | undefined, setup: TransactionSetup<Tx>) {
     super(router, options, transactionOptionNames);
-    this.drawn = new DrawnNumbers(setup.numbers, setup.ids);
     this.#setup = setup;
     if (typeof run !== 'function') throw invalid('fn', 'a function', run);
     this.#run = run;
@@ -139,6 +138,10 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   get #runMs(): number {
     return Math.ceil(this.router.nowMs() - this.#attemptAtMs);
+  }
+
+  get drawn(): DrawnNumbers {
+    return (this.#drawn ??= new DrawnNumbers(this.#setup.numbers, this.#setup.ids));
   }
 
   currentAttempt(): Attempt<Tx> {
@@ -207,7 +210,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     this.#losses.streak?.attemptStarts();
     this.#footprint = new Footprint(this.router.partitionOf, this.router.cache, this.#readsSnapshot ? withoutReads(carried) : carried);
     this.#footprint.defersLimits = this.#readsSnapshot;
-    this.#draw = this.drawn.forRun();
+    let draw: TransactionParts['draw'] | undefined;
+    this.#draw = (key, minimum) => (draw ??= this.drawn.forRun())(key, minimum);
     this.#transaction = this.#open();
     if (!this.#readsSnapshot) return this.#callFunction();
     this.#phase = { at: 'opening' };

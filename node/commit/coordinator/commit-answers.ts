@@ -42,7 +42,8 @@ export class CommitAnswers {
 
   /** `version` is 0 for a read-only transaction, which has no commit timestamp. */
   committed(commit: PendingCommit, version: Version): void {
-    const answer: Message = [Tag.committed, commit.request, version, !commit.isOverwritten];
+    const bare: Message = [Tag.committed, commit.request, version, !commit.isOverwritten];
+    const answer = commit.isRecorded ? addNames(bare, { recorded: true }) : bare;
     const { wantsResults, operations, body } = commit;
     const keys = wantsResults ? operationKeys(operations ?? []).filter((key) => mayRead(commit.client, key)) : null;
     this.tell(commit, keys === null ? answer : withResults(answer, keys, body));
