@@ -25,7 +25,9 @@ it('set and delete obey the schema and the indexes', async () => {
   expect(await db.reindex(app.user, { dryRun: true })).toMatchObject(clean);
 
   await db.set(app.user(1), { mail: 'a', seen: new Date(0) });
-  expect(await dtp('set', '["user",2]', '{"mail":"b","seen":"2030-01-31"}')).toMatchObject(says(0, '{"$date":...}'));
+  expect(await dtp('set', '["user",2]', '{"mail":"b"}')).toMatchObject(says(5, '--definitions'));
+  await db.set(['visit', 1], { seen: new Date(0) });
+  expect(await dtp('set', '["visit",2]', '{"seen":"2030-01-31"}')).toMatchObject(says(0, '{"$date":...}'));
 });
 
 it('import checks the whole file against the schema and the unique indexes before it writes', async () => {

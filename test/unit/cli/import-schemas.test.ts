@@ -8,13 +8,13 @@ const day = new Date('2025-01-31');
 /** Each schema has its own space. */
 async function importer(schemas: Record<string, string>) {
   const spaces = Object.entries(schemas).map(([name, schema]) => `export const ${name} = space('${name}', ${schema});`);
-  const { db, write, defined } = await project(spaces.join('\n'));
+  const { db, app, write, defined } = await project(spaces.join('\n'));
   const run = (name, text, ...words) => {
     const file = write(text.startsWith('{') ? 'in.jsonl' : 'in.csv', text);
     return defined('import', file, '--key', 'id', '--prefix', name, ...words);
   };
   const rows = async (name, text, ...words) => {
-    await db.deleteAll([name]);
+    await db.deleteAll(app[name].all);
     expect(await run(name, text, ...words)).toMatchObject({ code: 0 });
     return (await db.list([name]).toArray()).map(({ key, value }) => [key[1], value]);
   };

@@ -15,7 +15,8 @@ it('looks up by declared indexes, and needs definitions only for a function', as
     export const user = space('user', { version: 1, unique: ['mail'], by: {
       mail: { lowerCase: 'mail' }, zip: 'address.zip', recent: ['status', 'seen'], tag: { each: 'tags' }, size: (u) => u.tags.length,
     } });
-    export const plain = space('plain', { by: { name: 'name' } });`);
+    export const plain = space('plain', { by: { name: 'name' } });
+    export const older = space('older', { by: { name: 'name' } });`);
   const row = (mail, zip, day, tags) => ({ mail, address: { zip }, status: 'open', seen: new Date(day), tags });
   await db.set(app.user(1), row('Ann@x', '80331', '2025-01-01', ['a', 7]));
   await db.set(app.user(2), row('bob@x', '80331', '2025-02-01', ['a', '7', 8n]));
@@ -44,7 +45,14 @@ it('looks up by declared indexes, and needs definitions only for a function', as
   expect(await by('size')).toMatchObject(says(5, 'is a function, which only your code has. Add --definitions'));
   expect(await idsOf(defined('list', '--keys-only', '--space', 'user', '--by', 'size', '--equals', '3'))).toEqual([2]);
   expect(await by('male')).toMatchObject(says(65, 'it has mail, zip'));
-  expect(await dtp('list', '--space', 'plain', '--by', 'name')).toMatchObject(says(5, '--definitions'));
+  expect(await idsOf(dtp('list', '--keys-only', '--space', 'plain', '--by', 'name'))).toEqual([1]);
+  await db.set(['older', 1], { name: 'a' });
+  const older = () => dtp('list', '--keys-only', '--space', 'older', '--by', 'name');
+  expect(await older()).toMatchObject(says(5, '--definitions'));
+  await db.set(app.older(2), { name: 'b' });
+  expect(await older()).toMatchObject(says(5, 'could miss rows'));
+  await defined('migrate', 'older');
+  expect(await idsOf(older())).toEqual([1, 2]);
   expect(await dtp('list', '--space', 'user', '--equals', 'a')).toMatchObject(says(64, '--by INDEX'));
 });
 
@@ -73,7 +81,7 @@ it('gives converted rows as they are stored, and refuses while only the applicat
   const stop = new AbortController();
   const onProgress = ({ phase }) => phase !== 'checking' && stop.abort();
   await expect(db.migrate(second, { signal: stop.signal, onProgress })).rejects.toThrow();
-  expect(await list()).toMatchObject(says(5, 'is unfinished'));
+  expect(await list()).toMatchObject(says(5, 'no migration has finished checking'));
 
   await db.migrate(second);
   expect((await list()).stdout).toBe((await dtp('list', '--space', 'user', '--json')).stdout);

@@ -83,18 +83,18 @@ const writes = {
     api.send('TransactWriteItems', { TransactItems: [{ Put: { TableName: 'things', Item: { ...Key, ...sent } } }] }),
 };
 
-test('every attribute reads back as it was sent or the write is refused, whatever the schema and the old value', () =>
-  withTable(undefined, async ({ cluster }) => {
-    const counts = { accepted: 0, refused: 0 };
-    const cases = fc.array(fc.tuple(oldValues, items, fc.constantFrom(...Object.keys(writes))), {
-      minLength: 20,
-      maxLength: 20,
-    });
-    for (const [schema, steps] of await fc.sample(fc.tuple(schemas, cases), { seed: 1, numRuns: 80 })) {
-      const db = await cluster.connect();
-      const api = apiOf(db, schema && space('things', schema));
+test('every attribute reads back as it was sent or the write is refused, whatever the schema and the old value', async () => {
+  const counts = { accepted: 0, refused: 0 };
+  const cases = fc.array(fc.tuple(oldValues, items, fc.constantFrom(...Object.keys(writes))), {
+    minLength: 20,
+    maxLength: 20,
+  });
+  for (const [schema, steps] of await fc.sample(fc.tuple(schemas, cases), { seed: 1, numRuns: 80 })) {
+    // It can store values that the schema refuses.
+    const unchecked = schema ? space('things', { version: 1 })('a') : row;
+    await withTable(schema && space('things', schema), async ({ db, api }) => {
       for (const [old, sent, kind] of steps) {
-        await (old === undefined ? db.delete(row) : db.set(row, old));
+        await (old === undefined ? db.delete(unchecked) : db.set(unchecked, old));
         const refusal = await writes[kind](api, sent).then(() => undefined, responseTo);
         counts[refusal ? 'refused' : 'accepted']++;
         const read = refusal ? undefined : await api.get('a');
@@ -105,11 +105,11 @@ test('every attribute reads back as it was sent or the write is refused, whateve
           refusal ? { status: 400, stored: old } : withSortedSets(Object.values(sent)),
         );
       }
-      await db.close();
-    }
-    expect(counts.accepted).toBeGreaterThan(400);
-    expect(counts.refused).toBeGreaterThan(400);
-  }));
+    });
+  }
+  expect(counts.accepted).toBeGreaterThan(400);
+  expect(counts.refused).toBeGreaterThan(400);
+});
 
 const dated = space('things', z.object({ at: z.date(), state: z.string().default('new') }));
 test('a refusal names the attribute, and --convert-values accepts conversions but no loss', () =>

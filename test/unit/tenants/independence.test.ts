@@ -23,7 +23,11 @@ async function useTenant(db, id) {
   );
   await snapshot.close();
   const newer = tenant('org')
-    .space('ticket', Ticket, { version: 2, by: { status: (t) => [t.status, t.rank] } })
+    .space('ticket', Ticket, {
+      version: 2,
+      migrations: { 2: { keepsIndexes: true } },
+      by: { status: (t) => [t.status, t.rank] },
+    })
     .in(id);
   expect(await db.count(newer.by.status.equals('open'))).toBe(1);
 }

@@ -105,7 +105,7 @@ it('a tenant’s role does all its own work without a denial, and no response na
     expect(outcomes.filter(({ status }) => status === 'rejected')).toHaveLength(3);
     expect(await ann.usage()).toMatchObject({ tenants: [{ tenant: ['org', 'acme'] }], isComplete: false });
 
-    const second = tenant('org').space('user', { ...indexes, version: 2 });
+    const second = tenant('org').space('user', { ...indexes, version: 2, migrations: { 2: { keepsIndexes: true } } });
     await ann.set(second.in('acme')(6), { mail: 'newer' });
     expect(await ann.count(second.in('acme').by.team.equals('red'))).toBe(3);
     const records = [];
