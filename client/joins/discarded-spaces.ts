@@ -1,9 +1,10 @@
 /**
  * An operator can apply discarded writes later, but they were computed from the definitions and index entries of their time. In a
- * versioned space, `checkSpaces` allows them only if the indexes stay complete and the unique values unique.
+ * versioned space or a table, `checkSpaces` allows them only if the indexes stay complete and the unique values unique.
  */
 import {
   compareClaim,
+  isGuardedTable,
   spaceIdOf,
   spaceIdOfKey,
   spaceNameOfId,
@@ -45,8 +46,9 @@ export async function checkSpaces(
   for (const id of new Set(writes.flatMap(({ key }) => spaceOf(key) ?? []))) {
     const name = spaceNameOfId(id);
     const record = await recordIfAny(router, name);
-    if (record === undefined || record.version === 0) continue;
-    const isTable = record.hasTableIndexes === true;
+    if (record === undefined) continue;
+    const isTable = isGuardedTable(record);
+    if (record.version === 0 && !isTable) continue;
     const seen = isTable ? await versionOf(tableKeyOf(id)) : 0;
     const breaksIndex = changed.has(id) && (isTable || record.indexes.length > 0);
     if (compareClaim(claimed.get(name) ?? 0, record) !== 0 || seen > discardedAt || breaksIndex)

@@ -70,6 +70,10 @@ export class Attempt<Tx> {
     this.number = number;
   }
 
+  get router(): Router {
+    return this.#owner.router;
+  }
+
   /** The time until the deadline of the whole transaction, which includes time spent in hooks. */
   get remainingMs(): number {
     return Math.max(0, this.#owner.deadlineAtMs - this.#owner.router.nowMs());

@@ -233,7 +233,8 @@ export class Migration {
     const marked = (current: SpaceRecord): SpaceRecord | undefined =>
       current.version === this.#version && begun === undefined ? { ...current, migration: statusAtStart } : undefined;
     const record = await changeRecord(this.#router, space.name, marked, calls);
-    if (record.hasTableIndexes === true || hasTableIndexes(space)) await markTableIndexes(this.#db, space.name, calls);
+    if (record.hasTableIndexes === true || hasTableIndexes(space))
+      await markTableIndexes(this.#router, space.name, calls);
     const dropped = await removedIndexes(this.#db, space, calls);
     // A writer without a version may have marked an index as built since it was closed.
     const { progress, wasOpen } = await this.#commit(async (tx) => {

@@ -9,12 +9,13 @@ import { pause } from '../../connection/retry.ts';
 import {
   claimFor,
   indexesAbsentParts,
+  isGuardedTable,
   levelOfDefaultVersions,
   uncheckedRows,
   type SpaceRecord,
 } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
-import { hasTableIndexes, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
+import { hasTableIndexes, isOfTable, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
 import { present } from '../../ranges/instant.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
@@ -79,9 +80,12 @@ export async function recordFirstVersion(
   try {
     // The rows may be those of another first writer.
     if (record.version === 0 && !(await mayBegin())) return await readRecord(router, name);
-    const begun = await changeRecord(router, name, (now) =>
-      now.version === 0 ? inForce(space, now, firstWrite, router.level) : undefined,
-    );
+    const begun = await changeRecord(router, name, (now) => {
+      if (now.version > 0) return undefined;
+      // Nodes would refuse this write, and its version would lock out the gateways that lack the definition.
+      if (isGuardedTable(now) && !isOfTable(space)) throw tableError(name);
+      return inForce(space, now, firstWrite, router.level);
+    });
     if (!isBeingRecorded(begun)) return begun;
     const hasRows = !(await isEmpty());
     const current = hasRows ? await readRecord(router, name) : begun;
@@ -161,8 +165,8 @@ async function markIndexes(
     hasTableIndexes(space)
       ? space.indexes.some((index) => index.isOfTable && index.name === name)
       : record.hasTableIndexes === true && !indexes.has(name);
-  const others = [...(await peekStates(router, space.name))].filter(
-    ([name, state]) => (isBuiltWithoutVersion(state) || wasBuilt(state)) && !isKept(state, name) && !mayBeOfTable(name),
+  const others = [...(await peekStates(router, space.name))].filter(([name, state]) =>
+    isBuiltWithoutVersion(state) ? !isKept(state, name) && !mayBeOfTable(name) : wasBuilt(state),
   );
   const open = others.filter(([, state]) => state.kind === 'built').map(([name]) => name);
   await changeStates(db, space, record, open, closingAt(version));

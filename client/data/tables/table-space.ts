@@ -1,17 +1,19 @@
 /** A table of the gateway as a space. */
+import { levelOfDefaultVersions } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { expiring } from '../../keys/expiring.ts';
 import { encodeKey, type Key } from '../../keys/keys.ts';
-import { inSpace, spaceFrom, spaceOf } from '../../keys/space.ts';
+import { inSpace, isOfTable, spaceFrom, spaceNameOf, spaceOf } from '../../keys/space.ts';
 import type { Parts, Space, SpaceDefinition, TypedKey } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import { invalid } from '../../options.ts';
-import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { hasChosenExpiry } from '../calls/expiry.ts';
 import type { Handle } from '../handle.ts';
+import { tableError } from '../spaces/claims.ts';
 import { definitionKey, type TableDefinition } from '../spaces/table-definition.ts';
+import { checkMark, needsMark } from './index-mark.ts';
 import { expiryOf, own, partsOfValue, rowKey, setsExpiry, spaceOfTable } from './rows.ts';
 
 export interface TableSpace<Value, Input = Value> extends Space<Value, Input, string> {
@@ -20,6 +22,19 @@ export interface TableSpace<Value, Input = Value> extends Space<Value, Input, st
 }
 
 const typeNames = { S: 'a string that is not empty', N: 'a number of at most 38 digits', B: 'at least one byte' };
+
+/** By attempt: the tables for which `refuseOtherKeys` has run. */
+const checkedTables = new WeakMap<object, Set<string>>();
+
+/** Nodes see only that a commit has read the table's definition, and would take that for all of its rows. */
+function refuseOtherKeys(tx: Transaction, name: string): void {
+  const checked = checkedTables.get(tx.attempt()) ?? new Set<string>();
+  if (checked.has(name)) return;
+  checkedTables.set(tx.attempt(), checked.add(name));
+  for (const { changedAs } of tx.footprint.entries)
+    if (changedAs !== undefined && spaceNameOf(changedAs) === name && !isOfTable(spaceOf(changedAs)))
+      throw tableError(name);
+}
 
 /**
  * The space of a table that was created through `dtp gateway`. Its writes maintain the table's indexes and time to live, including
@@ -46,6 +61,10 @@ export async function tableSpace<Value = Record<string, unknown>, Input = Value>
     if (definition.id !== latest.definition.id || definition.revision !== latest.definition.revision)
       latest = { definition, space: spaceOfTable(definition, application) };
     const { space } = latest;
+    const { router } = tx.attempt();
+    const { level } = router;
+    if (level >= levelOfDefaultVersions && needsMark(definition, level)) refuseOtherKeys(tx, name);
+    await checkMark(router, definition);
     const value = setsExpiry(definition) ? await tx.pendingValue(key) : null;
     // An operation carries the old expiry along, although it changes the attribute `$value`. Writing the new expiry refuses it.
     const isOperand =
@@ -53,7 +72,7 @@ export async function tableSpace<Value = Record<string, unknown>, Input = Value>
       tx.pendingChanges().some((change) => change.kind === 'operation' && encodeKey(change.key) === encodeKey(key));
     if (value === null || (!isOperand && hasChosenExpiry(tx, key, value))) return space;
     const current = inSpace(space, [...(key as Parts)]);
-    const expireAt = expiryOf(definition, current, decodeOf(key, value), routerOf(db).environment.clock.wallMs());
+    const expireAt = expiryOf(definition, current, decodeOf(key, value), router.environment.clock.wallMs());
     if (expireAt !== undefined) tx.writeValue(current, expiring(key, value, { expireAt }));
     return space;
   };

@@ -2,6 +2,7 @@
 import { z } from 'zod';
 import { stateKeyOf } from '../../keys/indexes.ts';
 import { definitionKey, tableList, type TableDefinition } from '../../data/spaces/table-definition.ts';
+import { checkMark } from '../../data/tables/index-mark.ts';
 import { setsExpiry, spaceOfTable } from '../../data/tables/rows.ts';
 import type { Transaction } from '../../transaction-api.ts';
 import { isNameOfTenants } from '../../data/schemas/newest-version.ts';
@@ -64,7 +65,7 @@ async function commit(context: Context, name: string, change: (tx: Transaction) 
   const response = await context.write([name], change);
   // The change has committed, so a failure of this read must not reach the client. The next search then finds the work.
   const finished = read(context, name).then(
-    (table) => table && resume(context, table),
+    (table) => table && (resume(context, table) ?? checkMark(routerOf(context.db), table)),
     () => {},
   );
   await new Promise<void>((resolve) => {

@@ -3,6 +3,7 @@ import type { Shape } from '../../../client/formats/declared-fields.ts';
 import {
   compareClaim,
   delaysUnversioned,
+  isGuardedTable,
   isIndexKey,
   listsFields,
   noSpaceRecord,
@@ -109,7 +110,7 @@ export class SpaceChecks {
         return null;
       }
       if (value !== null && !this.#admitsEntry(commit, key, rule)) return null;
-      if (rule?.record.hasTableIndexes === true && rule !== checkedTable && !isIndexKey(key)) {
+      if (rule !== undefined && rule !== checkedTable && isGuardedTable(rule.record) && !isIndexKey(key)) {
         if (!this.#admitsItem(commit, key, rule)) return null;
         checkedTable = rule;
       }
@@ -264,10 +265,11 @@ export class SpaceChecks {
   }
 
   /** The indexes of a table change without a new schema version, so a claim does not cover them. */
-  #admitsItem(commit: PendingCommit, key: Key, { id, name, record }: SpaceRule): boolean {
-    if (record.version === 0 || commit.body.readKeys.includes(tableKeyOf(id))) return true;
-    const problem = `Space "${name}" is a table of the gateway, whose indexes this write would bypass.`;
-    this.#refuse(commit, `${problem} Write through tableSpace(db, space).`, { space: name, reason: 'table', key });
+  #admitsItem(commit: PendingCommit, key: Key, { id, name }: SpaceRule): boolean {
+    if (commit.body.readKeys.includes(tableKeyOf(id))) return true;
+    const problem = `Space "${name}" is a table of the gateway, whose indexes or time to live this write would bypass.`;
+    const advice = 'Write through tableSpace(db, space); dtp commands do so if --definitions exports the space.';
+    this.#refuse(commit, `${problem} ${advice}`, { space: name, reason: 'table', key });
     return false;
   }
 
