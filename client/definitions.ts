@@ -69,7 +69,7 @@ export class Definitions {
       const space = this.space(name);
       if (name === undefined || space === undefined || this.#tablesAdded.has(name)) continue;
       const table = await tableSpace(db, space).catch((error: unknown) => {
-        // For a user who may not read tables, the commands warn of the indexes that they leave out.
+        // For a user who may not read tables, the commands refuse to leave out an index.
         if (error instanceof DtpError && (error.code === 'not-allowed' || error.details['argument'] === 'table'))
           return space;
         throw error;

@@ -9,7 +9,7 @@ import { routerOf } from '../router-of.ts';
 import { escapeControls } from '../text/escape-controls.ts';
 import { endOfPart } from '../wire/placement/families.ts';
 import type { RunKind, RunPage, RunRow, RunSource } from './model.ts';
-import { firstKeys } from './skip-scan.ts';
+import { firstKeys } from '../ranges/skip-scan.ts';
 import { clip } from './text.ts';
 import { doubtsOf, runRow } from './workflows.ts';
 

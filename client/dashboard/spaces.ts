@@ -16,7 +16,7 @@ import { endOfPart, familyOf } from '../wire/placement/families.ts';
 import { featureRange, isFeatureKey } from '../wire/placement/feature-range.ts';
 import { keyBehind } from '../wire/placement/key-range.ts';
 import type { Catalog, SpaceInfo, TenantPage } from './model.ts';
-import { firstKeys } from './skip-scan.ts';
+import { firstKeys } from '../ranges/skip-scan.ts';
 
 const spacesMax = 500;
 const wordsWithColonMax = 100;

@@ -193,7 +193,7 @@ function checksOwnSpace(message: RangeMessage | Watch, rights: Rights): boolean 
 
 const indexFamily = `${featureRange.from}\x02index\0\x02`;
 
-/** Whether the message lists only the states of one space's indexes. Commands and writers do that to warn that they bypass them. */
+/** Whether the message lists only the states of one space's indexes. Commands and writers do that so as not to bypass them. */
 export function isIndexCheck(message: Message): boolean {
   if (message[0] !== Tag.range) return false;
   const { from, to } = fieldsOf(message);

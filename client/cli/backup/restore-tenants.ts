@@ -1,4 +1,4 @@
-/** What `dtp restore-keys` does for tenants: it checks all changes before the first write, and respects or lifts erasures. */
+/** `dtp restore-keys` checks all changes before the first write, and respects or lifts the erasures of tenants. */
 import { randomBytes } from 'node:crypto';
 import type { Backup } from '../../backup/backup.ts';
 import type { RawCluster, RawSnapshot } from '../../backup/cluster.ts';
@@ -18,6 +18,7 @@ import { InputError } from '../exit-codes.ts';
 import type { DefinedRows } from '../interchange/defined-rows.ts';
 import { UniqueValues } from '../interchange/unique-values.ts';
 import type { Show } from '../output/progress.ts';
+import type { Terminal } from '../output/terminal.ts';
 import { makeScratch } from './files.ts';
 
 type Pairs = AsyncIterable<readonly Pair[]>;
@@ -74,28 +75,33 @@ async function firstOf(batches: Rows): Promise<Row | undefined> {
 interface Check extends Pick<ReconcileOptions, 'now' | 'repairs'> {
   readonly db: Database;
   readonly cluster: RawCluster;
-  readonly defined: DefinedRows;
+  readonly defined: DefinedRows | undefined;
   readonly show: Show;
+  readonly json: boolean;
+  readonly terminal: Terminal;
 }
 
-export const needsCheck = ({ definitions: { tenants, spaces } }: DefinedRows): boolean =>
+const checksValues = ({ definitions: { tenants, spaces } }: DefinedRows): boolean =>
   tenants.size > 0 || [...spaces.values()].some(({ indexes }) => indexes.some(({ isUnique }) => isUnique));
 
 /** Rejects if a row lacks its definition, does not fit its schema, or needs a unique value that is taken. */
 export async function checkChanges(pairs: Pairs, check: Check): Promise<{ changes: number; needsDeletions: boolean }> {
-  const { db, cluster, defined, show, now, repairs } = check;
+  const { db, cluster, defined, show, json, terminal, now, repairs } = check;
   const ifTaken = `Change the row that has the value${repairs.length < 3 ? ', or restore it too with --overwrite --delete-new' : ''}.`;
-  const unique = new UniqueValues(defined, {
-    nameOf: ({ row }) => formatKey(decodeKey(row)),
-    refusal: ({ row }, problem, advice = ifTaken) =>
-      new InputError(
-        `${formatKey(decodeKey(row))} cannot be restored, and nothing was written. ${problem}. ${advice}`,
-        'refused',
-      ),
-    // The database or the backup may be encrypted.
-    scratch: () => EncryptedFolder.scratchIn(new DiskFolder(makeScratch('dtp-restore-'), false), randomBytes),
-  });
-  const spaces = new BypassedIndexes([], defined.definitions);
+  const unique =
+    defined === undefined || !checksValues(defined)
+      ? undefined
+      : new UniqueValues(defined, {
+          nameOf: ({ row }) => formatKey(decodeKey(row)),
+          refusal: ({ row }, problem, advice = ifTaken) =>
+            new InputError(
+              `${formatKey(decodeKey(row))} cannot be restored, and nothing was written. ${problem}. ${advice}`,
+              'refused',
+            ),
+          // The database or the backup may be encrypted.
+          scratch: () => EncryptedFolder.scratchIn(new DiskFolder(makeScratch('dtp-restore-'), false), randomBytes),
+        });
+  const spaces = new BypassedIndexes([], defined?.definitions);
   const batch: Pair[] = [];
   const tally = await reconcile(cluster, pairs, {
     now,
@@ -103,14 +109,19 @@ export async function checkChanges(pairs: Pairs, check: Check): Promise<{ change
     onKey: (comparison, pair) => {
       if (!repairs.includes(comparison)) return;
       spaces.add(decodeKey(keyOf(pair)));
+      if (defined === undefined || unique === undefined) return;
       batch.push(comparison === 'extra' ? [undefined, pair[1] as Row] : [defined.converted(pair[0] as Row), pair[1]]);
     },
-    onProgress: (done) => {
+    onProgress: async (done) => {
       show({ what: 'checking', done, total: null, unit: 'keys' });
-      return unique.add(batch.splice(0));
+      await unique?.add(batch.splice(0));
     },
   });
   await spaces.refuseVersionsInForce(cluster.calls.router);
-  await unique.check(db, cluster);
-  return { changes: repairs.reduce((sum, each) => sum + tally[each], 0), needsDeletions: unique.needsDeletions };
+  await spaces.refuseUnknownIndexes(db, json, terminal);
+  await unique?.check(db, cluster);
+  return {
+    changes: repairs.reduce((sum, each) => sum + tally[each], 0),
+    needsDeletions: unique?.needsDeletions ?? false,
+  };
 }

@@ -1,5 +1,11 @@
 /** `dtp delete --prefix`: deletes a range in several transactions. */
-import { DtpError, type Key } from '../../index.ts';
+import { DtpError, type Database, type Key, type Selector } from '../../index.ts';
+import { spacePrefixOf } from '../../formats/space-record.ts';
+import { decodeKey, type EncodedKey } from '../../keys/keys.ts';
+import { select } from '../../ranges/selector.ts';
+import { firstKeys } from '../../ranges/skip-scan.ts';
+import { routerOf } from '../../router-of.ts';
+import { featureRange, isFeatureKey } from '../../wire/placement/feature-range.ts';
 import type { Definitions } from '../../definitions.ts';
 import { withDatabase, type ConnectionOptions } from '../connection.ts';
 import { rangeIn, type DefinitionsOptions } from '../definitions.ts';
@@ -18,6 +24,15 @@ export interface DeleteOptions extends ConnectionOptions, DefinitionsOptions, Ra
 }
 
 const keysText = (count: number): string => `${count.toLocaleString('en-US')} ${count === 1 ? 'key' : 'keys'}`;
+
+/** It reads a few thousand keys at most, and each plain string counts as a space. */
+async function firstKeysOfSpaces(db: Database, selector: Selector): Promise<Key[]> {
+  const { from: start, to: end } = select(selector, 1).range;
+  const endOfGroup = (key: EncodedKey): EncodedKey =>
+    isFeatureKey(key) ? featureRange.to : `${spacePrefixOf(key)}\xff`;
+  const { keys } = await firstKeys(routerOf(db), { prefixes: ['\x02', '\x05\x02'], start, end, endOfGroup });
+  return keys.map(decodeKey);
+}
 
 export async function deleteRange(
   range: Range,
@@ -39,7 +54,12 @@ export async function deleteRange(
     const bounds = Object.values<Key>(range).map((key) => (typeof key === 'string' ? [key] : key));
     await definitions?.addTables(db, bounds);
     const selector = rangeIn(definitions, range);
-    await new BypassedIndexes(bounds, definitions).warn(db, 'delete', json, terminal);
+    if (!dryRun) {
+      const isInOneSpace =
+        definitions !== undefined || (prefix !== undefined && !isUnbounded) || options.space !== undefined;
+      const keys = isInOneSpace || options.tenant !== undefined ? bounds : await firstKeysOfSpaces(db, selector);
+      await new BypassedIndexes(keys, definitions).refuseUnknownIndexes(db, json, terminal);
+    }
     let deleted = 0;
     const onProgress = (count: number): void => {
       deleted = count;

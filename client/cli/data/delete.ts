@@ -37,7 +37,7 @@ export function registerDelete(program: Command, terminal: Terminal, finish: (co
     const keys = words.map((word) => keyIn(definitions, parseKey(word)));
     const transaction = await withDatabase(options, async (db) => {
       await definitions?.addTables(db, keys);
-      await new BypassedIndexes(keys, definitions).warn(db, 'delete', options.json, terminal);
+      await new BypassedIndexes(keys, definitions).refuseUnknownIndexes(db, options.json, terminal);
       const [first] = keys;
       if (keys.length === 1 && first !== undefined) return (await db.delete(keyIn(definitions, first))).transaction;
       const tx = await db.transaction((current) => {

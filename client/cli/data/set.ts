@@ -78,7 +78,7 @@ async function set(words: readonly string[], definitions: Definitions | undefine
     const keys = writes.map(({ key }) => key);
     await definitions?.addTables(db, keys);
     const bypassed = new BypassedIndexes(keys, definitions);
-    await bypassed.warn(db, 'write', options.json, terminal);
+    await bypassed.refuseUnknownIndexes(db, options.json, terminal);
     if (definitions === undefined) await Promise.all(writes.map((write) => warnOfOtherType(db, write, options.json, terminal)));
     const name = await writeAll(db, writes.map((write) => ({ ...write, key: keyIn(definitions, write.key) })), options);
     await bypassed.warnOfNewerRows(db, options.json, terminal);

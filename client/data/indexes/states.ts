@@ -124,14 +124,14 @@ export const readStates = async (db: Handle<unknown>, space: string, calls: Oper
   statesOf(await db.list([featureFamily('index', space)], calls).toArray());
 
 /** Like `readStates`, for a user who may have rights only on the rows. */
-export async function peekStates(router: Router, space: string): Promise<States> {
+export async function peekStates(router: Router, space: string, calls: OperationOptions = {}): Promise<States> {
   const { range } = select([featureFamily('index', space)], router.view.partitions);
   const ask: Ask = (question) => {
     const compose: typeof question.compose = (...head) => {
       const message = question.compose(...head);
       return router.hasMemberBelow(levelOfSchemaVersions) ? message : addNames(message, { indexCheck: true });
     };
-    return new UntracedPage(router, { ...question, compose }, {}).begin();
+    return new UntracedPage(router, { ...question, compose }, calls).begin();
   };
   const pager = new Pager(router, ask, { range, moment: present, flags: 0, isUrgent: true });
   const source = { isDone: () => pager.isDone, page: (limit: number) => pager.next(limit), row: rowDecoder(undefined) };

@@ -35,7 +35,9 @@ it('tells the checks for indexes from a refused list, and names the missing perm
   await settle(db.access.setRole('clerk', { read: [['account']], write: [['account']] }));
   const { token } = await settle(db.access.addUser('ann', { roles: ['clerk'] }));
   const ann = await audit.stage.connect({ token });
-  await settle(new BypassedIndexes([['account', 1]]).warn(ann, 'write', false, {}));
+  await settle(new BypassedIndexes([['account', 1]]).refuseUnknownIndexes(ann, false, {}));
+  // The check of older commands needs a right on the index.
+  await expect(settle(ann.list(featurePrefix('index', 'account')).toArray())).rejects.toThrow('has indexes');
   await settle(Promise.all([1, 2, 3].map((id) => ann.set(space('account')(id), 0))));
   const list = (selector) => settle(ann.list(selector, { keysOnly: true }).toArray());
   await expect(list({ startsWith: featurePrefix('index', 'account') })).rejects.toThrow(

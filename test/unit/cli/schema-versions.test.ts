@@ -17,7 +17,7 @@ const says = (code, text) => ({ code, stderr: expect.stringContaining(text) });
 /** One row of each version, and no version in force. */
 async function mixed() {
   const shop = await project(inCents);
-  const { version: before } = await shop.db.set(inEuros(1), { amount: 3 });
+  const { version: before } = await shop.db.set(['price', 1], { amount: 3 });
   await shop.db.set(shop.app.price(2), { amount: 450 });
   return { ...shop, before };
 }
@@ -75,7 +75,7 @@ it('restore-keys keeps the version of a row, and needs the definitions once a ve
   await db.migrate(app.price);
   expect((await defined(...restore)).stdout).toContain('1 unchanged');
   await db.set(app.price(1), { amount: 1 });
-  expect(await dtp(...restore)).toMatchObject(says(4, '--definitions'));
+  expect(await dtp(...restore)).toMatchObject(says(5, 'nothing was written. Add --definitions'));
   await defined(...restore, '--delete-new');
   expect([await amounts(shop), await db.get(['price', 1])]).toEqual([[300], { amount: 300 }]);
 });
@@ -163,17 +163,13 @@ it('the commands update the indexes of a table of the gateway', async () => {
   }
 });
 
-it('restore-keys says how to replace a row that no function can convert', async () => {
+it('restore-keys replaces a row that no function can convert', async () => {
   const { db, app, defined } = await project(`
     const migrations = { 2: ({ assignee }) => ({ owner: assignee.trim() }) };
     export const ticket = space('ticket', z.object({ owner: z.string() }), { version: 2, migrations });`);
   const { version } = await db.set(['ticket', 1], { assignee: 'ann' });
   await db.set(['ticket', 1], { assignee: 7 });
   const restore = ['restore-keys', '--space', 'ticket', '--overwrite', '--at', String(version)];
-  const refusal = await defined(...restore);
-  expect(refusal).toMatchObject(says(4, 'delete it'));
-  expect(refusal.stderr).not.toContain('--definitions');
-  await defined('delete', '["ticket",1]');
-  await defined(...restore);
+  expect(await defined(...restore)).toMatchObject({ code: 0 });
   expect(await db.get(app.ticket(1))).toEqual({ owner: 'ann' });
 });

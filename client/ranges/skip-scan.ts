@@ -1,9 +1,9 @@
 /** Finds names, such as those of spaces or tenants, by reading a few keys and skipping all further keys with the same name. */
 import type { Router } from '../connection/routing.ts';
 import type { EncodedKey } from '../keys/keys.ts';
-import { present } from '../ranges/instant.ts';
-import { asking } from '../ranges/page-call.ts';
-import { Pager } from '../ranges/pages.ts';
+import { present } from './instant.ts';
+import { asking } from './page-call.ts';
+import { Pager } from './pages.ts';
 import { RowReader } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import { keyRange } from '../wire/placement/key-range.ts';
@@ -17,6 +17,7 @@ export interface SkipScan {
   /** Where the group of this key ends. */
   readonly endOfGroup: (key: EncodedKey) => EncodedKey;
   readonly start?: EncodedKey;
+  readonly end?: EncodedKey;
   readonly groupsMax?: number;
 }
 
@@ -30,7 +31,7 @@ export async function firstKeys(
   let from = scan.start ?? '';
   let requests = 0;
   for (const prefix of prefixes) {
-    const to = `${prefix}\xff`;
+    const to = scan.end !== undefined && scan.end < `${prefix}\xff` ? scan.end : `${prefix}\xff`;
     if (from < prefix) from = prefix;
     while (from < to) {
       if (requests++ === requestsMax) return { keys, rest: from };
