@@ -1,7 +1,10 @@
 import { expect, it } from 'vitest';
 import { BypassedIndexes } from '../../../client/cli/data/bypassed-indexes.ts';
 import { space } from '../../../client/index.ts';
+import { opened } from '../embedded/helpers.ts';
 import { scenario } from '../queues/helpers.ts';
+import { apiOf, index } from '../tables/helpers.ts';
+import { runInProcess } from './in-process.ts';
 import { project } from './project.ts';
 
 it('a command that lacks an index warns at level 6, and refuses at level 7', () =>
@@ -38,4 +41,26 @@ it.each(['jsonl', 'csv'])('an export as %s needs the definitions or a migration 
     await db.set(app.user(2), { mail: 'b' });
     expect(await db.reindex(app.user, { dryRun: true })).toEqual({ rows: 2, added: 0, removed: 0 });
   }
+});
+
+it('a restored table still refuses plain keys', async () => {
+  const { db, dtp, file } = await project();
+  await apiOf(db).create({ id: 'S', g: 'S' }, ['id'], { GlobalSecondaryIndexes: [index('byG', 'g')] });
+  await expect.poll(async () => (await apiOf(db).call('DescribeTable')).Table.TableStatus).toBe('ACTIVE');
+  await apiOf(db).put({ id: 'a', g: 'x' });
+  expect(await dtp('set', '["things","b"]', '{}')).toMatchObject({ code: 5 });
+  expect(await dtp('backup', file('backup'))).toMatchObject({ code: 0 });
+  expect(await runInProcess(['restore-cluster', file('backup'), '--data', file('copy')])).toMatchObject({ code: 0 });
+  const copy = await opened(file('copy'));
+  await expect(copy.set(['things', 'b'], {})).rejects.toThrow('tableSpace');
+  await apiOf(copy).put({ id: 'b', g: 'x' });
+  expect(await apiOf(copy).pages('Scan', { IndexName: 'byG' })).toHaveLength(2);
+});
+
+it('an import with definitions names the migration that an unbuilt unique index needs', async () => {
+  const { db, write, defined } = await project(users);
+  await db.set(['user', 1], { mail: 'a' });
+  const file = write('in.jsonl', '{"key":["user",2],"value":{"mail":"a"}}');
+  expect(await defined('import', file)).toMatchObject({ code: 5, stderr: expect.stringContaining('migrate') });
+  expect(await db.count(['user'])).toBe(1);
 });
