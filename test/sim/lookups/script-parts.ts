@@ -1,6 +1,8 @@
 /** The spaces and steps that the scripted lookups share. */
 import assert from 'node:assert/strict';
 import { claimsOf } from '../../../client/data/spaces/claims.ts';
+import { knownRecord } from '../../../client/data/spaces/records.ts';
+import { claimFor } from '../../../client/formats/space-record.ts';
 import {
   featurePrefix,
   space,
@@ -18,6 +20,7 @@ import { routerOf } from '../../../client/router-of.ts';
 import { ticksPerMs } from '../../../client/wire/instants.ts';
 import { fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
+import { allOf } from '../../../node/testing/plan/releases.ts';
 import type { Scene, Script } from '../planted/blocks/scripted.ts';
 
 export type User = { email: string; team?: number; visits?: number };
@@ -34,6 +37,11 @@ export const org = tenant<[number]>('org');
 export const notes = org.space<string, 'text'>('note', { by: { text: (text) => text } });
 export const threeGroups = { nodes: 3, replicationFactor: 1, partitions: 8 };
 export const alone = { nodes: 1, replicationFactor: 1 };
+/** There, `plain` shares its space with plain keys. */
+export const atLevel6 = (shape: typeof alone): NonNullable<Script['shape']> => ({
+  ...shape,
+  releases: { ...allOf('present', shape.nodes), nodes: Array.from({ length: shape.nodes }, () => 'sixth') },
+});
 
 export const visit = async (tx: Transaction, key: Key): Promise<void> =>
   tx.set(key, { ...(await tx.get<User>(key)), visits: 1 });
@@ -123,7 +131,7 @@ export const movesUp = ({ isStateAhead }: { isStateAhead: boolean }): Script => 
       if (isStateAhead) {
         await readAt(router, encodeKey(stateKey), { at: now + 2_000 * ticksPerMs, line: null }, {});
         await db.transaction(async (tx) => {
-          claimsOf(tx.footprint).addExplicit('user', 1);
+          claimsOf(tx.footprint).addExplicit('user', claimFor(knownRecord(router, 'user')!));
           tx.set(stateKey, await tx.get(stateKey));
         });
       }

@@ -17,6 +17,7 @@ import {
   type User,
   aheadOfIndex,
   alone,
+  atLevel6,
   deletePlainly,
   entriesAt,
   fill,
@@ -52,7 +53,7 @@ export const lookupScripts = {
   },
 
   'an unchanged unique value is checked without a version': {
-    shape: alone,
+    shape: atLevel6(alone),
     async run({ db }) {
       await db.set(plain(1), { email: 'a' });
       await db.setMany([
@@ -69,7 +70,7 @@ export const lookupScripts = {
   },
 
   'a miss is validated in both forms of an entry': {
-    shape: alone,
+    shape: atLevel6(alone),
     async run({ db }) {
       await db.set(plain(0), { email: 'other' });
       for (const [email, writer] of Object.entries({ a: plain, b: users({ unique: [] }) })) {
@@ -85,7 +86,7 @@ export const lookupScripts = {
   },
 
   'a unique entry is validated, also in a transaction with the most keys': {
-    shape: alone,
+    shape: atLevel6(alone),
     async run({ db }) {
       for (const others of [0, 998]) {
         const email = `${others}`;
@@ -144,7 +145,7 @@ export const lookupScripts = {
   },
 
   'a lookup returns no expired row whose entries have no expiry': {
-    shape: alone,
+    shape: atLevel6(alone),
     async run({ db, sleep }) {
       const guest = plain.by.email.equals('guest');
       for (const find of [() => db.first(guest), async () => (await db.list(guest).toArray())[0]]) {
@@ -257,7 +258,7 @@ export const lookupScripts = {
     return [...(await list.toArray()), ...(await db.list(team, { cursor: list.cursor }).toArray())];
   }),
   'first covers the update of a row behind stale entries': {
-    shape: threeGroups,
+    shape: atLevel6(threeGroups),
     async run({ db, sleep }) {
       await deletePlainly(db, [-1]);
       await fill(db, 5);
@@ -350,7 +351,7 @@ export const lookupScripts = {
   },
 
   'a count skips the entries of rows that were deleted before the first version': {
-    shape: alone,
+    shape: atLevel6(alone),
     async run({ db }) {
       await deletePlainly(db, [-1]);
       await fill(db, 2);
@@ -362,7 +363,7 @@ export const lookupScripts = {
   },
 
   'a count skips the stale entries of a space that adopts a version': {
-    shape: alone,
+    shape: atLevel6(alone),
     async run({ db }) {
       await db.set(plain(0), { email: '0', team: 1 });
       await db.set(users({ unique: [] })(0), { email: '0', team: 1 });
