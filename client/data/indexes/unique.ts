@@ -14,8 +14,7 @@ import { entryValue, storedEntriesOf, uniqueViolation } from './entries.ts';
 
 /** The row that the entry points to. */
 export async function holderOf(tx: Transaction, { index, key }: IndexEntry): Promise<EncodedKey | null> {
-  const entry = await tx.entry(key);
-  return entry === undefined ? null : rowKeyIn(index, encodeKey(key), entry.value);
+  return rowKeyIn(index, encodeKey(key), await tx.get(key));
 }
 
 /** The entry alone is no proof: its row may give up the value in this transaction, or have been changed without the definition. */

@@ -88,7 +88,8 @@ export const lookupScripts = {
   'a unique entry is validated, also in a transaction with the most keys': {
     shape: atLevel6(alone),
     async run({ db }) {
-      for (const others of [0, 998]) {
+      // The other three keys are the entry, its row and the state of the index.
+      for (const others of [0, 997]) {
         const email = `${others}`;
         const keys = Array.from({ length: others }, (_, i) => ['k', i]);
         await db.set(plain(others), { email });

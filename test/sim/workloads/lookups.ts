@@ -169,13 +169,13 @@ class Lookups implements Workload {
     const { by, has } = this.#scope(random);
     const lookup = team === undefined ? by.team.range() : by.team.equals(team);
     const shape = { ...options, ...more, limit: random.pick([1, 20]), reverse: random.chance(0.3) };
-    const rows: Row<Member>[] = [];
-    let cursor: string | undefined;
-    do {
-      const page = await db.page(lookup, { ...shape, cursor });
-      rows.push(...page.rows);
-      cursor = page.next;
-    } while (cursor !== undefined);
+    const { rows, next } = await db.page(lookup, shape);
+    // A list continues at the timestamp of its cursor, whereas a further page would read the present.
+    for (let cursor = next; cursor !== undefined;) {
+      const list = db.list(lookup, { ...shape, cursor });
+      rows.push(...(await list.toArray()));
+      cursor = list.cursor;
+    }
     saw(
       (row) => row.team === (team ?? row.team) && has(row),
       rows.map(({ value }) => value),
