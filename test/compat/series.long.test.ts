@@ -8,7 +8,7 @@ import { open } from './stage.ts';
 
 const makeCluster = useClusters();
 
-it('0.3.0 restores the backups of a continuous series, and its nodes get no continuous backup', async () => {
+it('0.3.0 refuses a continuous series of the current level, and its nodes get no continuous backup', async () => {
   const release = await released(thirdRelease);
   const cluster = await makeCluster({ nodes: 1 });
   const db = await openEmbedded(':memory:');
@@ -17,7 +17,8 @@ it('0.3.0 restores the backups of a continuous series, and its nodes get no cont
   await db.close();
   cluster.node('n1').spawn = await spawnerOf(release);
   await cluster.start();
-  expect(await runDtp(['restore-cluster', 'series'], cluster.directory, commandOf(release))).toMatchObject({ code: 0 });
-  expect(await (await open(cluster.urls)).get('a')).toBe(1);
+  const { stderr } = await runDtp(['restore-cluster', 'series'], cluster.directory, commandOf(release));
+  expect(stderr).toContain('format 3');
+  expect(await (await open(cluster.urls)).get('a')).toBeUndefined();
   expect((await cluster.dtp('backup', 'other', '--continuous')).stderr).toContain('needs feature level 4');
 });

@@ -185,3 +185,12 @@ it('a released member does not hold the level back, and is told to upgrade', () 
   expect(levels.status).toMatchObject({ cluster: 5, heldBackBy: [] });
   expect(levels.objectionTo('n4', 4)?.[2]).toContain('Install the version');
 });
+
+it('a node that joins a cluster does not raise its level when its own bootstrap ends', () => {
+  const format = { level: 4, raise: (level: number) => (format.level = level) };
+  const topology = new Topology(fullViewOf(viewOf(2)), 'n1');
+  const levels = new Levels({ topology, known: 5, format, settleMs, nowMs: () => 0 });
+  levels.met('n2', 5);
+  levels.bootstrapped();
+  expect(levels.status).toMatchObject({ cluster: 4, risesInMs: settleMs });
+});
