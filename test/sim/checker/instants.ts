@@ -3,6 +3,8 @@
  * to its timestamp, including those decided after it was read, and a watch must deliver those commits in order.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { presentLagMs } from '../../../client/ranges/expired.ts';
+import { wallMsOf } from '../../../client/wire/instants.ts';
 import { dueMsOf, withoutExpiry } from '../../../client/wire/values/expiry.ts';
 import { isFeatureKey } from '../../../client/wire/placement/feature-range.ts';
 import type { KeyRange } from '../../../client/wire/placement/key-range.ts';
@@ -24,7 +26,13 @@ export interface Row {
 export type Reading = { readonly who: string; readonly range: KeyRange; readonly at: Version } &
   /** An incomplete list was abandoned or failed after these rows. */
   (
-    | { readonly kind: 'list'; readonly reverse: boolean; readonly rows: readonly Row[]; readonly isWhole: boolean }
+    | {
+        readonly kind: 'list';
+        readonly reverse: boolean;
+        readonly rows: readonly Row[];
+        readonly isWhole: boolean;
+        readonly omitsExpired?: boolean;
+      }
     /** Unlike a list, it must contain the rows of features. */
     | { readonly kind: 'backup'; readonly rows: readonly Row[] }
     | { readonly kind: 'count'; readonly count: number }
@@ -47,11 +55,20 @@ export function checkReadings(commits: Commits, readings: readonly Reading[]): s
 /** No reader selects a feature's rows, and wider ranges leave them out. */
 const isVisible = ({ key }: Write): boolean => !isFeatureKey(key);
 
+/** The row was due when a list with this timestamp began, and has been deleted or replaced since. */
+function hasEnded(commits: Commits, { key, version, value }: Write, at: Version): boolean {
+  const isDue = (dueMsOf(value, version) ?? Infinity) <= wallMsOf(at) + presentLagMs;
+  return isDue && commits.writeAt(key, Infinity)?.version !== version;
+}
+
 function faultOf(commits: Commits, reading: Reading): string | null {
   const { range, at } = reading;
   switch (reading.kind) {
     case 'list': {
-      const expected = commits.rowsAt(range, at).filter(isVisible);
+      const listed = new Set(reading.rows.map(({ key }) => key));
+      const isLeftOut = (write: Write): boolean =>
+        reading.omitsExpired === true && !listed.has(write.key) && hasEnded(commits, write, at);
+      const expected = commits.rowsAt(range, at).filter((write) => isVisible(write) && !isLeftOut(write));
       if (reading.reverse) expected.reverse();
       return difference(reading.rows, reading.isWhole ? expected : expected.slice(0, reading.rows.length));
     }

@@ -57,6 +57,7 @@ export class RangeReader {
     const keysOnly = random.chance(0.2);
     const pageSize = Math.min(limits.pageRowsMax, Math.ceil(size / random.pick([1, 1, 2, 5])));
     const rows: Row[] = [];
+    let omitsExpired = when === undefined;
     let at = typeof when === 'object' ? when.at : when;
     const isWhole =
       (await this.#call(
@@ -65,6 +66,7 @@ export class RangeReader {
           let cursor: string | undefined;
           for (const limit of [random.chance(0.3) ? 1 + random.below(size) : undefined, undefined]) {
             const options = { ...terms, reverse, keysOnly, pageSize, limit, cursor };
+            omitsExpired ||= cursor !== undefined && typeof when !== 'object';
             const listing =
               typeof when === 'object'
                 ? when.list(selector, options)
@@ -88,7 +90,7 @@ export class RangeReader {
         },
       )) ?? false;
     if (at === undefined) return undefined;
-    readings.push({ kind: 'list', who: name, range, at, reverse, rows, isWhole });
+    readings.push({ kind: 'list', who: name, range, at, reverse, rows, isWhole, omitsExpired });
     if (when === undefined) readings.push({ kind: 'present', who: name, range, at, begunMs: begunMs - (staleMs ?? 0) });
     return at;
   }
