@@ -29,7 +29,7 @@ it.each([true, false])('finds each row once while writers disagree on unique, wh
         const expected = [...mails.keys()].filter((each) => mails.get(each) === mail).sort();
         expect(await ids(db.list(lookup, { pageSize: 1 }))).toEqual(expected);
         expect(await db.transaction((tx) => ids(tx.list(lookup)))).toEqual(expected);
-        expect(expected).toContain((await db.first(lookup)).key[1]);
+        expect(expected.length === 0 ? [undefined] : expected).toContain((await db.first(lookup))?.key[1]);
         expect(await db.count(reader.by.mail.range())).toBe(mails.size);
       }
       for (const id of mails.keys()) await db.set(reader(id), { mail: mails.set(id, `${id}`).get(id) });
