@@ -73,7 +73,8 @@ it('the secret of sealed cursors survives a rollback, and hinders no backup or r
   const old = await load<typeof dtp>(await released(seventhRelease), 'client/index.js');
   const directory = temporaryDirectory();
   onTestFinished(() => directory.remove());
-  const [data, backup] = [path.join(directory.path, 'data'), path.join(directory.path, 'backup')];
+  const data = path.join(directory.path, 'data');
+  const backup = path.join(directory.path, 'backup');
   const run = async <R>(library: typeof dtp, fn: (db: dtp.Database) => Promise<R>): Promise<R> => {
     await using db = await library.open(data, { timeoutMs: 60_000 });
     return await fn(db);

@@ -204,3 +204,32 @@ it('the page of an older replica loses the keys between the parts of a space', (
   expect(outsideGap(page, { range, since: null, isReverse: true }, 6).next).toBe('c');
   expect(outsideGap(page, { range, since: 0, isReverse: false }, 6).next).toBe('e');
 });
+
+it.each([1, 2])('rows that move between plain keys and families are seen once, under faults (seed %i)', (seed) =>
+  simulate({ seed, nodes: 4 }, async ({ db, cluster, random }) => {
+    await fill(db, [...[0, 1, 2, 3].map((id) => order(id)), ...others]);
+    await using watch = db.watch(order);
+    await watch.ready;
+    cluster.chaos('light');
+    const move = async (tx) => {
+      const rows = await tx.list(order).toArray();
+      const { key } = random.pick(rows);
+      tx.delete(key);
+      tx.set((key[0] === 'order' ? order.family(random.below(3)) : order)(key[1]), 0);
+      tx.set(['zoo'], 1);
+    };
+    const lengthOf = async (options) => (await keysOf(db.list(order, options))).length;
+    for (let round = 0; round < 10; round++) {
+      const reads = [db.count(order), lengthOf({ pageSize: 1 }), lengthOf({ pageSize: 3, reverse: true })];
+      const [, , ...counts] = await Promise.allSettled([db.transaction(move), db.transaction(move), ...reads]);
+      expect(counts.filter((count) => count.status === 'fulfilled' && count.value !== 4)).toEqual([]);
+    }
+    await cluster.calm();
+    await db.set(order(9), 0);
+    for await (const { changes } of watch) {
+      if (changes[0]?.key[1] === 9) break;
+      if (changes.length === 0) continue;
+      expect(changes.map(({ deleted }) => deleted).sort()).toEqual([false, true]);
+    }
+  }),
+);
