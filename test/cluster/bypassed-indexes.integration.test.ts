@@ -44,7 +44,7 @@ it(
       ['delete', '--prefix', '[]', '--everything'],
       ['restore-keys', '--prefix', '[]', '--at', String(version)],
     ])
-      await expect(dtp(...words), words.join(' ')).rejects.toMatchObject({
+      await expect(dtp(...words)).rejects.toMatchObject({
         code: 5,
         stderr: expect.stringMatching(/has indexes \(email\).*nothing was written. Add --definitions/),
       });

@@ -92,9 +92,13 @@ export class BypassedIndexes {
         isBuiltWithoutVersion(state) && !known.includes(name) ? name : [],
       );
       if (names.length === 0) return;
-      const problem = `space ${JSON.stringify(space)} has indexes (${names.join(', ')}), which this command does not update without their --definitions`;
+      const problem =
+        `space ${JSON.stringify(space)} has indexes (${names.join(', ')}), ` +
+        'which this command does not update without their --definitions';
       if (router.level >= levelOfDefaultVersions) throw this.#refusal(`the ${problem}`);
-      const warning = `The ${problem}. Until you run dtp reindex or the application calls db.reindex for that space, they can miss rows and keep deleted values.`;
+      const warning =
+        `The ${problem}. Until you run dtp reindex or the application calls db.reindex for that space, ` +
+        'they can miss rows and keep deleted values.';
       terminal.note(isJson === true ? JSON.stringify({ warning }) : escapeControls(warning));
     };
     const onFailure = (error: unknown): void => {

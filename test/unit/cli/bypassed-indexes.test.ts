@@ -30,13 +30,13 @@ it.each(['jsonl', 'csv'])('an export as %s needs the definitions or a migration 
   await source.db.set(source.app.user(1), { mail: 'a' });
   const file = source.file(`all.${format}`);
   await source.dtp('export', file);
-  for (const hasDefinitions of [true, false]) {
-    const { db, app, dtp, defined } = await project(users);
-    expect(await (hasDefinitions ? defined : dtp)('import', file)).toMatchObject({ code: 0, stderr: '' });
-    if (!hasDefinitions) {
-      await expect(db.set(app.user(2), { mail: 'b' })).rejects.toMatchObject({ code: 'index-not-built' });
-      expect(await defined('migrate', 'user')).toMatchObject({ code: 0 });
-    }
+  const defined = await project(users);
+  const plain = await project(users);
+  expect(await defined.defined('import', file)).toMatchObject({ code: 0, stderr: '' });
+  expect(await plain.dtp('import', file)).toMatchObject({ code: 0, stderr: '' });
+  await expect(plain.db.set(plain.app.user(2), { mail: 'b' })).rejects.toMatchObject({ code: 'index-not-built' });
+  expect(await plain.defined('migrate', 'user')).toMatchObject({ code: 0 });
+  for (const { db, app } of [defined, plain]) {
     await expect(db.set(app.user(2), { mail: 'a' })).rejects.toMatchObject({ code: 'unique-violation' });
     await db.set(app.user(2), { mail: 'b' });
     expect(await db.reindex(app.user, { dryRun: true })).toEqual({ rows: 2, added: 0, removed: 0 });

@@ -36,7 +36,7 @@ test.each(kinds)('a table with %s takes only the writes of the gateway and of ta
       () => db.deleteAll(['things']),
       () => db.transaction((tx) => [table('b'), row].forEach((key) => tx.set(key, {}))),
     ])
-      await expect(write(), String(write)).rejects.toMatchObject(refused);
+      await expect(write()).rejects.toMatchObject(refused);
     // A refused definition has put no version into force.
     await sleep(2_000);
     await api.put({ id: 'c', g: 'x' });
