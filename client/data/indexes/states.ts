@@ -156,7 +156,8 @@ export function describe({ isUnique, isGlobal, fields, traits }: Index): IndexDe
   return {
     unique: isUnique,
     ...(isGlobal && { global: true }),
-    ...(fields !== undefined && { fields, isTransformed: traits.isTransformed }),
+    ...(fields !== undefined && { fields }),
+    isTransformed: traits.isTransformed,
     ...(traits.defaults !== undefined && { defaults: traits.defaults() }),
   };
 }

@@ -30,6 +30,7 @@ import {
 import { notBuilt, trustWaitMs } from '../indexes/trust.ts';
 import { admit } from '../schemas/admission.ts';
 import { requireCompatible, withAbsentParts } from '../schemas/compatibility.ts';
+import { isRecorded, recordTraits } from '../schemas/first-record.ts';
 import { publishStates } from '../schemas/tenant-records.ts';
 import { underClaim } from '../spaces/claims.ts';
 import { changeRecord, recordIfAny } from '../spaces/records.ts';
@@ -131,6 +132,7 @@ export async function repair(db: Handle, given: SpaceDefinition, options: Reinde
       });
       await publishStates(db, space, calls);
     }
+    if (!dryRun && record.indexes.length > 0) await recordTraits(db, space, calls);
     return reindexed();
   };
   return reportingProgress(steps, () => ({
@@ -175,16 +177,23 @@ async function closeDropped(
   await underClaim(db, { name: space.name, claim: claimFor(record) }, remove, { timeoutMs: calls.timeoutMs });
 }
 
+/** The entries are computed again, so the definition may have gained a default or a transformation. */
+const withoutTraits = (record: SpaceRecord): SpaceRecord => ({
+  ...record,
+  indexes: record.indexes.map(({ isTransformed: _, ...index }) => index),
+});
+
 /** Only `db.migrate` changes the indexes of a version. Like a write, this may put the first one into force. */
 async function recordToRepair(db: Handle, space: SpaceDefinition, options: ReindexOptions): Promise<SpaceRecord> {
   const { dryRun, drop = [], timeoutMs, signal } = options;
   const calls = { timeoutMs, signal };
   if (space.versioning === undefined) return noSpaceRecord;
   const { version } = space.versioning;
-  if (version === 1 && dryRun !== true) await admit(db, space);
-  const record = (await recordIfAny(routerOf(db), space.name, calls)) ?? noSpaceRecord;
+  const read = async (): Promise<SpaceRecord> => (await recordIfAny(routerOf(db), space.name, calls)) ?? noSpaceRecord;
+  let record = await read();
   if (dryRun === true) return record;
-  requireCompatible(space, record);
+  if (version === 1 && !isRecorded(record)) record = await admit(db, space).then(read);
+  requireCompatible(space, withoutTraits(record));
   const isInForce = Math.max(record.version, 1) === version && !isMigrating(record);
   if (isInForce && !record.indexes.some(({ name }) => drop.includes(name))) return raised(db, space, record, calls);
   const message =
@@ -205,7 +214,7 @@ async function raised(
   const change = (now: SpaceRecord): SpaceRecord | undefined =>
     now.version === record.version ? withAbsentParts(space, now, router.level) : undefined;
   const current = await changeRecord(router, space.name, change, calls);
-  requireCompatible(space, current);
+  requireCompatible(space, withoutTraits(current));
   return current;
 }
 

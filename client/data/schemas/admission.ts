@@ -7,6 +7,7 @@ import {
   claimFor,
   indexesAbsentParts,
   isMigrating,
+  levelOfDefaultVersions,
   noSpaceRecord,
   spaceRecordBytesMax,
   type SpaceRecord,
@@ -31,7 +32,7 @@ export interface Admission {
   readonly claim: number;
   /**
    * What its schema declares, or only the hash of that if the schema in force declares the same. Undefined if the definition states no
-   * version and none is in force. Its commits then have no claim.
+   * version, and the space is not to have a record yet or cannot have one. Its commits then have no claim.
    */
   readonly fields: string | number | undefined;
   readonly keepsFields: boolean;
@@ -156,12 +157,15 @@ async function decide(
     !isMigrating(known) &&
     claimFor(known) !== refusedClaim;
   let record: SpaceRecord;
+  let hasRoom = true;
   try {
     record = isUsable ? known : await recordFor(router, space);
     Object.assign(state, { level: router.level, disconnections: router.disconnections });
     if (!isRecorded(record)) record = await recordFirstVersion(db, space, record);
   } catch (error) {
-    if (!isImplicit || !meansNoRecord(error)) throw error;
+    // With `change-refused`, the database has reached its limit of records.
+    if (!isImplicit || !(meansNoRecord(error) || (error as DtpError).code === 'change-refused')) throw error;
+    hasRoom = false;
     Object.assign(state, { level: router.level, disconnections: router.disconnections });
     record = noSpaceRecord;
   }
@@ -173,6 +177,7 @@ async function decide(
     if (version === 1) await markIfEmpty(db, space, record);
   } else if (record.version === version && lacksTraits(record)) await tryToAddTraits(db, space, record);
   const { indexes } = indexesAbsentParts(record) ? space : withSparseIndexes(space);
+  const isShared = isImplicit && record.version === 0 && router.level < levelOfDefaultVersions;
   const isAssumed = (index: Index): boolean => {
     const old = inForce.get(index.name);
     return old !== undefined && record.version < version && differenceOf(old.description, index) !== undefined;
@@ -180,7 +185,7 @@ async function decide(
   return {
     version: record.version,
     claim: claimFor(record),
-    fields: isImplicit && record.version === 0 ? undefined : statedFields(fieldsTextOf(space), record),
+    fields: !hasRoom || isShared ? undefined : statedFields(fieldsTextOf(space), record),
     keepsFields: fieldsTextOf(space) !== noFields,
     indexes: indexes.filter((index) => record.version === 0 || index.isOfTable || inForce.has(index.name)),
     assumed: indexes.filter(isAssumed),

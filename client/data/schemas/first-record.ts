@@ -5,6 +5,7 @@
  * A plain write may commit between the check for emptiness and the record. So the record begins as an unfinished migration, and the
  * space is checked again once nodes refuse such writes. Every versioned writer completes these steps before it writes.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { pause } from '../../connection/retry.ts';
 import {
   claimFor,
@@ -16,6 +17,7 @@ import {
 } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { hasTableIndexes, isOfTable, schemaVersionFor, type SpaceDefinition } from '../../keys/space.ts';
+import type { OperationOptions } from '../../options.ts';
 import { present } from '../../ranges/instant.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
@@ -97,9 +99,8 @@ export async function recordFirstVersion(
     return await changeRecord(router, name, (now) => (isBeingRecorded(now) ? end(now) : undefined));
   } catch (error) {
     if (!(error instanceof DtpError) || error.details['reason'] === 'table') throw error;
-    // `space-outdated` means that another process has changed the version meanwhile, and `change-refused` that no record has room.
-    const isRefused = error.code === 'not-allowed' || (isImplicit && error.code === 'change-refused');
-    if (!isRefused && error.code !== 'space-outdated') throw error;
+    // `space-outdated` means that another process has changed the version meanwhile.
+    if (error.code !== 'not-allowed' && error.code !== 'space-outdated') throw error;
     if (error.code === 'not-allowed' && space.tenant !== undefined) {
       const message = `Space ${inspect(name)} has no version in force yet, and this user may not put one into force. ${error.message}`;
       throw new DtpError(error.code, message, {
@@ -205,8 +206,7 @@ export async function markIfEmpty(db: Handle<unknown>, space: SpaceDefinition, r
 }
 
 export const lacksTraits = ({ indexes, migration }: SpaceRecord): boolean =>
-  migration === null &&
-  indexes.some(({ fields, isTransformed }) => fields !== undefined && isTransformed === undefined);
+  migration === null && indexes.some(({ isTransformed }) => isTransformed === undefined);
 
 /** Adds the defaults and transformations, which 0.7.0 does not store, from a definition of the version in force. */
 export async function addTraits(
@@ -220,11 +220,23 @@ export async function addTraits(
   const described: StateChange = (state, name) => {
     const index = indexes.get(name);
     const lacks = state.kind === 'built' && state.version === version && state.description.isTransformed === undefined;
-    return lacks && index?.fields !== undefined ? { ...state, description: describe(index) } : undefined;
+    return lacks && index !== undefined ? { ...state, description: describe(index) } : undefined;
   };
   await changeStates(db, space, record, [...indexes.keys()], described, timeoutMs);
   await publishStates(db, space, { timeoutMs });
-  const completed = (now: SpaceRecord): SpaceRecord | undefined =>
-    now.version === version && lacksTraits(now) ? { ...now, indexes: [...indexes.values()].map(recorded) } : undefined;
-  await changeRecord(routerOf(db), space.name, completed, { timeoutMs });
+  await recordTraits(db, space, { timeoutMs });
+}
+
+/** Describes the indexes in the record as this definition of the version in force has them. */
+export async function recordTraits(
+  db: Handle<unknown>,
+  space: SpaceDefinition,
+  calls: OperationOptions,
+): Promise<void> {
+  const indexes = ownIndexesOf(space).map(recorded);
+  const described = (now: SpaceRecord): SpaceRecord | undefined =>
+    now.version === schemaVersionFor(space).version && !isDeepStrictEqual(now.indexes, indexes)
+      ? { ...now, indexes }
+      : undefined;
+  await changeRecord(routerOf(db), space.name, described, calls);
 }

@@ -148,7 +148,8 @@ function unbuiltValueOf({ space, row }: ChangedRow, change: RowChange, { unbuilt
   if (gained === undefined) return undefined;
   const { index, value } = gained;
   const key = decodeKey(row);
-  const advice = 'db.migrate(space) builds it. Repeat the write after that.';
+  const advice =
+    'Repeat the write when db.migrate(space) has built it. If that stops at this row, delete the row first.';
   const message = `Key ${inspect(key)}: the unique ${index.label} is not built yet, so another row may have ${inspect(value)}. ${advice}`;
   return new DtpError('index-not-built', message, { space: space.name, index: index.name, key, value, advice });
 }

@@ -23,12 +23,12 @@ it('rejects lookups in an index whose values migrate changes, until reindex', ()
     const item = inCents();
     const prices = item.by.price.range();
     const before = await db.snapshot();
-    await expect(db.count(prices)).rejects.toMatchObject({ ...notBuilt, details: { key: ['item', 1] } });
+    await expect(db.count(prices)).rejects.toMatchObject({ ...notBuilt, details: { index: 'price' } });
     await expect(db.first(prices)).rejects.toMatchObject(notBuilt);
     await expect(db.count(prices, { staleMs: 1 })).rejects.toMatchObject(notBuilt);
     await expect(db.transaction((tx) => tx.count(prices))).rejects.toMatchObject(notBuilt);
-    expect(await ids(db.list(item.by.name.equals('old')))).toEqual([1]);
     await db.reindex(item);
+    expect(await ids(db.list(item.by.name.equals('old')))).toEqual([1]);
     expect(await ids(db.list(item.by.price.equals(500)))).toEqual([1]);
     await expect(before.count(prices)).rejects.toMatchObject(notBuilt);
   }));

@@ -50,6 +50,17 @@ describe('the first write', () => {
       expect(await db.reindex(narrow, { drop: ['city'] })).toEqual({ rows: 2, added: 0, removed: 1 });
     }));
 
+  it('keeps fields for a user who may not put a version into force', () =>
+    run(
+      async ({ db, cluster }) => {
+        await db.set(['user', 1], { city: 'Oslo', phone: '555' });
+        const narrow = await cluster.connect({ user: 'app' });
+        await narrow.set(space('user', User)(1), { city: 'Rome' });
+        expect([await inForce(db), await db.get(['user', 1])]).toEqual([0, { city: 'Rome', phone: '555' }]);
+      },
+      { roles: { app: { read: [['user']], write: [['user']] } }, users: { app: ['app'] } },
+    ));
+
   it('is refused by no leftover field, and keeps those that it can', () =>
     run(async ({ db }) => {
       const Order = z.object({ lines: z.array(z.object({ sku: z.string() })) });
@@ -126,6 +137,17 @@ describe('a higher version', () => {
         await expect(db.count(edited.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
         await expect(db.set(edited(2), { city: 'Oslo' })).rejects.toThrow('Raise the version');
       }
+    }));
+
+  it('or reindex is needed for the option migrate, also if the index is a function', () =>
+    run(async ({ db }) => {
+      const by = { city: (row) => row.city };
+      await db.set(space('user', z.object({ city: z.int() }), { by })(1), { city: 7 });
+      const edited = space('user', z.object({ city: text }), { by, migrate: ({ city }) => ({ city: `${city}` }) });
+      await expect(db.count(edited.by.city.equals('7'))).rejects.toMatchObject(notBuilt);
+      expect(await db.reindex(edited)).toEqual({ rows: 1, added: 1, removed: 1 });
+      await db.set(edited(2), { city: '7' });
+      expect(await db.count(edited.by.city.equals('7'))).toBe(2);
     }));
 
   it('keeps an index with a default that 0.7.0 has described, once the version in force has written', () =>
