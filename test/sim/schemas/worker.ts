@@ -14,6 +14,8 @@ import type { IndexShape, Level, Program, Row } from './programs.ts';
 export interface Process {
   readonly program: Program;
   readonly db: Database;
+  /** The same program on the present client, if a space may lock this one out. */
+  readonly successor?: (() => Promise<Process>) | undefined;
 }
 
 /** Long enough that every outcome becomes known. */
@@ -180,11 +182,16 @@ export class Worker {
   }
 
   /** An erasure is lifted again, as by a restore. */
-  async #deleteTenant({ db, program }: Process): Promise<void> {
+  async #deleteTenant({ db, program, successor }: Process): Promise<void> {
     const model = this.#model;
     const own = this.#tenantOf(program);
     const erases = this.#random.chance(0.5);
-    await (erases ? db.erase(own, calls) : db.deleteAll(own, calls));
+    const empty = (by: Process): Promise<number> =>
+      erases ? by.db.erase(this.#tenantOf(by.program), calls) : by.db.deleteAll(this.#tenantOf(by.program), calls);
+    await empty({ db, program }).catch(async (error: DtpError) => {
+      if (successor === undefined || error.code !== 'space-outdated') throw error;
+      await empty(await successor());
+    });
     for (const id of this.ids) model.tickets.delete(id);
     model.counters.delete(this.#name);
     requireEqual('left-behind', `the number of keys in ${this.#name}`, await db.count([...own], calls), Number(erases));
