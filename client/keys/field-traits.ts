@@ -1,5 +1,6 @@
 /** Reads what a schema of zod, valibot or arktype does to the fields of an index. */
 import { hash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { tryOr } from '../wire/try-or.ts';
 import { encodeValue } from '../wire/values/values.ts';
 import { valueAt } from './field-paths.ts';
@@ -47,9 +48,16 @@ export function traitsOf(schema: Schema, paths: readonly Path[]): FieldTraits & 
   const isTransformed = findings.some((found) => found.isTransformed);
   if (isTransformed || findings.every(({ defaults }) => defaults.length === 0)) return { isTransformed };
   const describe = (): string =>
-    hash('sha256', encodeValue(findings.map(({ defaults }) => defaults.map((each) => each())))).slice(0, 16);
+    hash('sha256', encodeValue(findings.map(({ defaults }) => defaults.map(describeDefault)))).slice(0, 16);
   let described: string | undefined;
   return { isTransformed, defaults: () => (described ??= tryOr(describe, '')) };
+}
+
+/** A generated default, such as a random id or the present date, has no value to compare. */
+function describeDefault(produce: () => unknown): unknown {
+  const [first, second] = [produce(), produce()];
+  const isConstant = first instanceof Date ? first === second : isDeepStrictEqual(first, second);
+  return isConstant ? [first] : 'generated';
 }
 
 /** Returns whether the output can have a value at the path, unless it is transformed. */

@@ -6,7 +6,7 @@ import {
   undeclaredFields,
   type Shape,
 } from '../../client/formats/declared-fields.ts';
-import type { SpaceRecord } from '../../client/formats/space-record.ts';
+import { isUnchecked, type SpaceRecord } from '../../client/formats/space-record.ts';
 import { DtpError } from '../../client/wire/errors.ts';
 import type { Value } from '../../client/wire/messages/transaction.ts';
 import { withoutExpiry } from '../../client/wire/values/expiry.ts';
@@ -44,6 +44,12 @@ export function hashInForce(record: SpaceRecord): number {
 /** Whether a row can have a field that the schema in force does not declare. */
 export const mayHaveOtherFields = ({ fields, otherFields, migration }: SpaceRecord): boolean =>
   fields !== undefined && (otherFields !== undefined || migration !== null);
+
+/** Whether one schema has written the space, so that any other field is from before it had a version. */
+export function hasOnlyLeftovers(record: SpaceRecord | undefined): boolean {
+  if (record === undefined || record.newestRow > 1 || (record.version > 0 && !isUnchecked(record))) return false;
+  return (record.otherFields?.length ?? 0) + (record.fields === undefined ? 0 : 1) <= 1;
+}
 
 export function erasesField(shapes: readonly Shape[], stored: Value, written: Value): boolean {
   if (stored === null || written === null || shapes.length === 0) return false;

@@ -3,7 +3,7 @@
  *
  *   absent -> closed -> built     db.migrate adds the index. The first write to an empty space and db.reindex skip `closed`.
  *   built -> closed -> built      db.migrate changes it
- *   built -> closed -> absent     db.migrate drops it, or a first version lacks it
+ *   built -> closed -> absent     db.migrate drops it
  *   built -> dropping -> absent   db.reindex drops it
  */
 import type { Router } from '../../connection/routing.ts';
@@ -177,7 +177,7 @@ export function changeOf(old: DescribedIndex, defined: DefinedIndex): string | u
     : 'cannot be compared with an index from before any version';
 }
 
-/** Under one version, a function or a default is taken to be the same. A generated default has another value in each process. */
+/** Under one version, a function or a default is taken to be the same. A default may come from the clock or the environment. */
 function editOf({ fields, isTransformed, defaults }: IndexDescription, index: Index): string | undefined {
   if (fields !== index.fields)
     return `has ${index.fields ?? 'a function'} for it in place of ${fields ?? 'a function'}`;
@@ -192,7 +192,10 @@ export function differenceOf(old: IndexDescription, index: Index): string | unde
   if (old.fields !== index.fields) return 'changes the declaration of that index';
   if (old.isTransformed === true || index.traits.isTransformed)
     return 'may transform the fields of that index differently';
-  return old.defaults === index.traits.defaults?.() ? undefined : 'changes a default of the fields of that index';
+  if (old.defaults === index.traits.defaults?.()) return undefined;
+  return old.isTransformed === undefined
+    ? 'has a default in that index, and 0.7.0 has recorded no defaults to compare it with'
+    : 'changes a default of the fields of that index';
 }
 
 /** Whether a lookup with this definition finds all its rows in the index. */

@@ -84,7 +84,6 @@ async function check(db: Handle, space: SpaceDefinition, options: MigrateOptions
   requireCompatible(space, record);
   if (dryRun !== true && (await isMigrated(db, space, record, calls))) return () => complete(db, space, record, calls);
   const isShared = space.versioning?.isImplicit === true && space.tenant === undefined && record.version === 0;
-  if (dryRun !== true && isShared && router.level < levelOfDefaultVersions) return () => buildOnly(db, space, calls);
   const dropFields = [...named, ...(space.versioning?.droppedSince(record.version) ?? [])];
   const target = await targetOf(db, space, calls);
   const onProgress = (progress: StepProgress): void => options.onProgress?.({ space: space.name, ...progress });
@@ -95,6 +94,7 @@ async function check(db: Handle, space: SpaceDefinition, options: MigrateOptions
   }
   const migration = new Migration(db, target, { calls, dropFields, onProgress });
   await migration.checkRows(record);
+  if (isShared && router.level < levelOfDefaultVersions) return () => buildOnly(db, space, calls);
   return async () => {
     begun.push(migration);
     if (record.version === 0) await reserveNames(router, space, calls);

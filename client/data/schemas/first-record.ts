@@ -71,11 +71,7 @@ export async function recordFirstVersion(
   const mayBegin = async (): Promise<boolean> => {
     const hasRows = !(await isEmpty());
     if (hasRows && !takesRows(schemaVersionFor(space).version)) return false;
-    const dropped = await droppedIndexes(db, space, hasRows);
-    // With a stated version, only db.migrate drops an index.
-    if (dropped.length > 0 && !isImplicit) return false;
-    await changeStates(db, space, record, dropped, closingAt(1));
-    return true;
+    return (await droppedIndexes(db, space, hasRows)).length === 0;
   };
   if (record.version === 0 && isImplicit && !takesRows(1)) return record;
   if (record.version === 0) await reserveNames(router, space);

@@ -18,6 +18,7 @@ import { Tag } from '../../wire/messages/messages.ts';
 import { levelOfSchemaVersions, type SpaceIs, type SpaceRequest } from '../../wire/messages/space-messages.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
+import type { SpaceDefinition } from '../../keys/space.ts';
 
 export interface Stored {
   /** When the request was sent. */
@@ -85,12 +86,13 @@ export function readCopy(router: Router, name: string, { timeoutMs, signal }: Op
     : start();
 }
 
-/** The record as writers need it. Those of a tenant must not depend on the replica group that stores it. */
+/** The record as writers need it. Those of a tenant, or without a stated version, must not depend on the replica group that stores it. */
 export function recordFor(
   router: Router,
-  { name, tenant }: { readonly name: string; readonly tenant?: unknown },
+  { name, tenant, versioning }: Pick<SpaceDefinition, 'name' | 'tenant' | 'versioning'>,
 ): Promise<SpaceRecord> {
-  return tenant === undefined ? readRecord(router, name) : readCopy(router, name).then(({ record }) => record);
+  if (tenant === undefined && versioning?.isImplicit !== true) return readRecord(router, name);
+  return readCopy(router, name).then(({ record }) => record);
 }
 
 function shared(known: Known, start: () => Promise<Stored>): Promise<Stored> {

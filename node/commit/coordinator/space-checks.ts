@@ -34,7 +34,7 @@ import {
 import { familyOf } from '../../../client/wire/placement/families.ts';
 import { isFeatureKey } from '../../../client/wire/placement/feature-range.ts';
 import { schemaVersionOf } from '../../../client/wire/values/schema-version.ts';
-import { hashInForce, mayHaveOtherFields, Shapes, type Guard } from '../field-guards.ts';
+import { hashInForce, hasOnlyLeftovers, mayHaveOtherFields, Shapes, type Guard } from '../field-guards.ts';
 import type { SpaceRule, SpaceRules } from '../space-rules.ts';
 import { isEntryOf } from '../../../client/formats/index-entry.ts';
 import type { CommitAnswers } from './commit-answers.ts';
@@ -123,6 +123,8 @@ export class SpaceChecks {
       // The client has kept the fields of the rows that it has read.
       if (shapes.length > 0 && commit.names['blind'] !== true && (compared ??= new Set(body.readKeys)).has(key))
         shapes = noShapes;
+      // A leftover field refuses no write, and this client cannot read the row to keep it.
+      if (shapes.length > 0 && hasOnlyLeftovers(rule?.record) && client.mayRead?.(key) === false) shapes = noShapes;
       // Operations compare the versions themselves.
       const isOlder = at < 0 && rowVersion < (rule?.record.newestRow ?? 1);
       if (isOlder || shapes.length > 0) (guarded ??= new Map()).set(key, { written: value, shapes });

@@ -67,7 +67,7 @@ export class Lister {
       send: (to, message) => this.#send(to, message),
     };
     const store = { ...source, syncState, ownIdentity: { isRewritten: false } };
-    const shared = { ...options, outbox, store, nowMs: () => 0 };
+    const shared = { ...options, outbox, store, nowMs: () => 0, levels: { current: 7 } };
     const closedTimestamps = new ClosedTimestamps({
       ...options,
       store: { ...source, admission: options.store.admission, whenDurable: (then) => options.store.whenDurable(then) },

@@ -12,6 +12,7 @@ import { decodeValue } from '../../../client/wire/values/values.ts';
 import type { Commits } from '../../../node/testing/checker/commits.ts';
 import type { ReadRegister, WriteRegister } from '../../../node/testing/checker/history.ts';
 import * as words from '../story/parts.ts';
+import { isInGap } from '../../../client/ranges/gap.ts';
 
 export type Access = ReadRegister | WriteRegister;
 type Pair = readonly [key: EncodedKey, value: unknown];
@@ -97,9 +98,12 @@ const brief = (value: unknown): string =>
 
 /** A lookup's result is computed from the rows, so a missing index entry shows as a difference. */
 function rowsAt(commits: Commits, selector: Selector, at: Version): Pair[] {
-  const { range, lookup } = select(selector, commits.partitions);
+  const { range, gap, lookup } = select(selector, commits.partitions);
   if (lookup === undefined)
-    return commits.rowsAt(range, at).map(({ key, value }) => [key, decodeValue(value as Uint8Array)]);
+    return commits
+      .rowsAt(range, at)
+      .filter(({ key }) => !isInGap(key, gap))
+      .map(({ key, value }) => [key, decodeValue(value as Uint8Array)]);
   const { name } = lookup.space;
   return [...rowsAt(commits, [name], at), ...rowsAt(commits, { startsWith: [[name]] }, at)]
     .flatMap((row) => [...lookup.index.entriesOf(...row).keys()].map((entry) => ({ entry, row })))

@@ -38,17 +38,44 @@ describe('the first write', () => {
       expect((await readStates(db, 'user', {})).get('city').isClean).toBe(true);
     }));
 
-  it('closes a built index that the definition has given up, which reindex then drops', () =>
-    atLevel6(async ({ db, cluster }) => {
+  it('is refused if its definition lacks a built index, until reindex has dropped that', () =>
+    atLevel6(async ({ db }) => {
       await db.set(user(1), { email: 'ann', city: 'Oslo' });
       await db.finishUpgrade();
-      const reader = await cluster.connect();
-      expect(await reader.count(user.by.city.equals('Oslo'))).toBe(1);
       const narrow = space('user', User, { by: { email: 'email' }, unique: ['email'] });
+      await expect(db.set(narrow(2), { city: 'Oslo' })).rejects.toThrow("db.reindex(space, { drop: ['city'] })");
+      expect([await inForce(db), await db.count(user.by.city.equals('Oslo'))]).toEqual([0, 1]);
+      expect(await db.reindex(narrow, { drop: ['city'] })).toEqual({ rows: 1, added: 0, removed: 1 });
       await db.set(narrow(2), { email: 'bob', city: 'Oslo' });
-      await expect(reader.count(user.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
-      expect(await db.reindex(narrow, { drop: ['city'] })).toEqual({ rows: 2, added: 0, removed: 1 });
+      expect([await inForce(db), await db.count(narrow.by.email.range())]).toEqual([1, 2]);
     }));
+
+  it('is refused if an index has become unique, until reindex has checked it', () =>
+    atLevel6(async ({ db }) => {
+      await db.set(space('user', User, { by: options.by })(1), { email: 'ann', city: 'Oslo' });
+      await db.finishUpgrade();
+      const second = () => db.set(user(2), { email: 'ann', city: 'Oslo' });
+      await expect(second()).rejects.toThrow('call db.reindex(space).');
+      await db.reindex(user);
+      await expect(second()).rejects.toMatchObject({ code: 'unique-violation' });
+    }));
+
+  it('is refused by no leftover field if the user may not read the row', () =>
+    run(
+      async ({ db, cluster }) => {
+        const person = space('user', User);
+        for (const id of [1, 2, 3]) await db.set(['user', id], { city: 'Oslo', fax: '555' });
+        const feed = await cluster.connect({ user: 'feed' });
+        await feed.set(person(1), { city: 'Rome' });
+        await db.set(person(4), { city: 'Rome' });
+        await feed.set(person(2), { city: 'Rome' });
+        expect([await inForce(db), await db.get(['user', 2])]).toEqual([1, { city: 'Rome' }]);
+
+        await db.set(space('user', User.extend({ phone: z.string() }))(3), { city: 'Oslo', phone: '556' });
+        await expect(feed.set(person(3), { city: 'Rome' })).rejects.toMatchObject({ code: 'not-allowed' });
+      },
+      { roles: { feed: { write: [['user']] } }, users: { feed: ['feed'] } },
+    ));
 
   it('keeps fields for a user who may not put a version into force', () =>
     run(
@@ -80,6 +107,32 @@ describe('the first write', () => {
     }));
 });
 
+it('db.migrate names a leftover field at level 6 as at level 7', () =>
+  atLevel6(async ({ db }) => {
+    await db.set(['user', 1], { city: 'Oslo', fax: '555' });
+    await expect(db.migrate(user)).rejects.toThrow(/has not changed.*'fax'/);
+    await db.finishUpgrade();
+    await expect(db.migrate(user)).rejects.toThrow(/has not changed.*'fax'/);
+    expect(await db.reindex(user)).toMatchObject({ rows: 1, added: 1 });
+  }));
+
+it('a new handle writes a row while the group that stores the record of its space is down', () =>
+  run(
+    async ({ db, cluster, sleep }) => {
+      const spaces = [...'abcdefgh'].map((name) => space(name, User));
+      for (const each of spaces) await db.set(each(0), { city: 'Oslo' });
+      const dead = cluster.replicasOf('any').slice(0, 2);
+      const isServed = (key) => dead.some((node) => !cluster.replicasOf(key).includes(node));
+      const keys = spaces.map((each) => Array.from({ length: 100 }, (_, id) => each(id)).find(isServed));
+      for (const node of dead) cluster.crash(node);
+      await sleep(5_000);
+      const late = await cluster.connect();
+      await Promise.all(keys.map((key) => late.set(key, { city: 'Rome' })));
+      expect(await late.getMany(keys)).toEqual(keys.map(() => ({ city: 'Rome' })));
+    },
+    { nodes: 6 },
+  ));
+
 describe('a unique index that is not built', () => {
   it.each([
     ['plain rows', (db) => db.set(['user', 1], { email: 'ann', city: 'Oslo' }), user],
@@ -109,6 +162,7 @@ describe('a higher version', () => {
   it.each([
     ['the same field', text, text.min(1), true],
     ['the same default', text.default('Oslo'), text.default('Oslo'), true],
+    ['a generated default', text.default(() => crypto.randomUUID()), text.default(() => crypto.randomUUID()), true],
     ['a new default', text.optional(), text.default('Oslo'), false],
     ['another default', text.default('Oslo'), text.default('Rome'), false],
     ['no default any more', text.default('Oslo'), text.optional(), false],
