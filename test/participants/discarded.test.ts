@@ -81,8 +81,8 @@ it.each(['commit', 'rollback'])('a full transaction keeps the proof of its start
   }),
 );
 
-const user = (version, by = {}) => space('user', { version, by: { email: (u) => u.email, ...by }, unique: ['email'] });
-const withCity = user(2, { city: (u) => u.city });
+const user = (version, by = {}) => space('user', { version, by: { email: 'email', ...by }, unique: ['email'] });
+const withCity = user(2, { city: 'city' });
 
 it.each([
   ['nothing', () => {}],
