@@ -53,11 +53,10 @@ export function traitsOf(schema: Schema, paths: readonly Path[]): FieldTraits & 
   return { isTransformed, defaults: () => (described ??= tryOr(describe, '')) };
 }
 
-/** A generated default, such as a random id or the present date, has no value to compare. */
+/** A generated default, such as a random id, has no value to compare. */
 function describeDefault(produce: () => unknown): unknown {
-  const [first, second] = [produce(), produce()];
-  const isConstant = first instanceof Date ? first === second : isDeepStrictEqual(first, second);
-  return isConstant ? [first] : 'generated';
+  const value = produce();
+  return isDeepStrictEqual(value, produce()) ? [value] : 'generated';
 }
 
 /** Returns whether the output can have a value at the path, unless it is transformed. */

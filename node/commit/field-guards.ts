@@ -48,7 +48,7 @@ export const mayHaveOtherFields = ({ fields, otherFields, migration }: SpaceReco
 /** Whether one schema has written the space, so that any other field is from before it had a version. */
 export function hasOnlyLeftovers(record: SpaceRecord | undefined): boolean {
   if (record === undefined || record.newestRow > 1 || (record.version > 0 && !isUnchecked(record))) return false;
-  return (record.otherFields?.length ?? 0) + (record.fields === undefined ? 0 : 1) <= 1;
+  return (record.otherFields?.length ?? 0) + record.version <= 1;
 }
 
 export function erasesField(shapes: readonly Shape[], stored: Value, written: Value): boolean {

@@ -3,7 +3,7 @@
  *
  *   absent -> closed -> built     db.migrate adds the index. The first write to an empty space and db.reindex skip `closed`.
  *   built -> closed -> built      db.migrate changes it
- *   built -> closed -> absent     db.migrate drops it
+ *   built -> closed -> absent     db.migrate drops it, or a first version lacks it
  *   built -> dropping -> absent   db.reindex drops it
  */
 import type { Router } from '../../connection/routing.ts';

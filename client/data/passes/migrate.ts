@@ -8,15 +8,14 @@ import { checkOptions, flagOf, invalid } from '../../options.ts';
 import { reportingProgress } from '../../partial-work.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { ownIndexesOf, requireCompatible } from '../schemas/compatibility.ts';
+import { requireCompatible } from '../schemas/compatibility.ts';
 import { readRecord } from '../spaces/records.ts';
-import { atLevel, RowCheck } from './check-rows.ts';
+import { atLevel, refusalOf, RowCheck } from './check-rows.ts';
 import { Migration, type StepProgress } from './migration.ts';
 import { isMigrated } from './index-changes.ts';
 import { targetOf } from './target.ts';
-import type { Migrated, MigrateOptions } from './migration-types.ts';
+import type { Migrated, MigrateOptions, MigrationCheck } from './migration-types.ts';
 import { levelOfDefaultVersions, type SpaceRecord } from '../../formats/space-record.ts';
-import { absent, readStates, serves } from '../indexes/states.ts';
 import { addTraits, lacksTraits } from '../schemas/first-record.ts';
 import type { OperationOptions } from '../../options.ts';
 
@@ -83,18 +82,18 @@ async function check(db: Handle, space: SpaceDefinition, options: MigrateOptions
   const record = await readRecord(router, space.name, calls);
   requireCompatible(space, record);
   if (dryRun !== true && (await isMigrated(db, space, record, calls))) return () => complete(db, space, record, calls);
-  const isShared = space.versioning?.isImplicit === true && space.tenant === undefined && record.version === 0;
+  const isImplicit = space.versioning?.isImplicit === true && space.tenant === undefined;
+  const isShared = isImplicit && record.version === 0 && router.level < levelOfDefaultVersions;
   const dropFields = [...named, ...(space.versioning?.droppedSince(record.version) ?? [])];
   const target = await targetOf(db, space, calls);
   const onProgress = (progress: StepProgress): void => options.onProgress?.({ space: space.name, ...progress });
-  if (dryRun === true) {
+  if (dryRun === true || isShared) {
     const afterPage = (rows: number): void => onProgress({ phase: 'checking', rows, rewritten: 0 });
     const found = await new RowCheck(db, atLevel(target.space, router.level), { calls, dropFields, afterPage }).run();
-    return async () => found;
+    return dryRun === true ? async () => found : buildOnly(db, space, found, calls);
   }
   const migration = new Migration(db, target, { calls, dropFields, onProgress });
   await migration.checkRows(record);
-  if (isShared && router.level < levelOfDefaultVersions) return () => buildOnly(db, space, calls);
   return async () => {
     begun.push(migration);
     if (record.version === 0) await reserveNames(router, space, calls);
@@ -115,9 +114,16 @@ async function complete(
 }
 
 /** A version in force would refuse the programs of 0.7.0 that have the same definition. */
-async function buildOnly(db: Handle, space: SpaceDefinition, calls: OperationOptions): Promise<Migrated> {
-  const states = await readStates(db, space.name, calls);
-  const built = ownIndexesOf(space).filter((index) => !serves(states.get(index.name) ?? absent, { space, index }));
-  const { rows } = built.length === 0 ? { rows: 0 } : await repair(db, space, calls);
-  return { version: 1, rows, rewritten: 0, built: built.map(({ name }) => name), dropped: [] };
+function buildOnly(db: Handle, space: SpaceDefinition, found: MigrationCheck, calls: OperationOptions): Rest {
+  const { rows, built, droppedFields } = found;
+  if (!found.canMigrate) throw refusalOf(space.name, found);
+  if (droppedFields.length > 0) {
+    const message = `Space ${inspect(space.name)} states no version, so erasing its fields needs feature level 7.`;
+    const advice = 'Call db.finishUpgrade() first. To build only its indexes, call db.reindex(space).';
+    throw new DtpError('not-supported', `${message} ${advice}`, { space: space.name, advice });
+  }
+  return async () => {
+    if (built.length > 0) await repair(db, space, calls);
+    return { version: 1, rows, rewritten: 0, built, dropped: [] };
+  };
 }

@@ -188,15 +188,11 @@ async function recordToRepair(db: Handle, space: SpaceDefinition, options: Reind
   const { dryRun, drop = [], timeoutMs, signal } = options;
   const calls = { timeoutMs, signal };
   if (space.versioning === undefined) return noSpaceRecord;
-  const { version, isImplicit } = space.versioning;
+  const { version } = space.versioning;
   const read = async (): Promise<SpaceRecord> => (await recordIfAny(routerOf(db), space.name, calls)) ?? noSpaceRecord;
   let record = await read();
   if (dryRun === true) return record;
-  // A version begins only after the built indexes that contradict it are repaired.
-  const unlessIndex = (error: unknown): void => {
-    if (!isImplicit || !(error instanceof DtpError) || error.details['index'] === undefined) throw error;
-  };
-  if (version === 1 && !isRecorded(record)) record = await admit(db, space).catch(unlessIndex).then(read);
+  if (version === 1 && !isRecorded(record)) record = await admit(db, space).then(read);
   requireCompatible(space, withoutTraits(record));
   const isInForce = Math.max(record.version, 1) === version && !isMigrating(record);
   if (isInForce && !record.indexes.some(({ name }) => drop.includes(name))) return raised(db, space, record, calls);

@@ -172,12 +172,12 @@ async function decide(
   requireCompatible(space, record);
   const inForce = indexesOfRecord(record);
   requireKept(space, inForce);
-  const isShared = isImplicit && record.version === 0 && router.level < levelOfDefaultVersions;
   if (record.version === 0) {
-    if (!isShared) await requireBuiltKept(router, space);
+    if (!isImplicit) await requireBuiltKept(router, space);
     if (version === 1) await markIfEmpty(db, space, record);
   } else if (record.version === version && lacksTraits(record)) await tryToAddTraits(db, space, record);
   const { indexes } = indexesAbsentParts(record) ? space : withSparseIndexes(space);
+  const isShared = isImplicit && record.version === 0 && router.level < levelOfDefaultVersions;
   const isAssumed = (index: Index): boolean => {
     const old = inForce.get(index.name);
     return old !== undefined && record.version < version && differenceOf(old.description, index) !== undefined;

@@ -139,11 +139,6 @@ export function requireKept(space: SpaceDefinition, indexes: DescribedIndexes): 
   for (const [index, old] of indexes) {
     const change = changeOfIndex(space, index, old);
     if (change === undefined) continue;
-    if (space.versioning?.isImplicit === true && !old.isVersioned) {
-      const repair = space.indexes.some(({ name }) => name === index) ? '' : `, { drop: [${inspect(index)}] }`;
-      const advice = `Write through the definition that has built it. If this one is right, call db.reindex(space${repair}).`;
-      throw outdated(space, `the index ${inspect(index)} is built, and it ${change}`, advice, { index });
-    }
     const mayBeKept = space.indexes.some(({ name, isUnique }) => name === index && isUnique === old.description.unique);
     const alternative = mayBeKept
       ? ' If every row keeps its values in the index, name it in keepsIndexes of each later version.'

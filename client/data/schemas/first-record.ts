@@ -38,7 +38,7 @@ import {
 } from '../indexes/states.ts';
 import { readTrust, trustWaitMs } from '../indexes/trust.ts';
 import { tableError, underClaim } from '../spaces/claims.ts';
-import { changeRecord, readRecord } from '../spaces/records.ts';
+import { changeRecord, readRecord, recordFor } from '../spaces/records.ts';
 import { contentOfSpace, entriesOfIndexes, rowsOfSpace } from '../spaces/scan.ts';
 import { definitionKey, type TableDefinition } from '../spaces/table-definition.ts';
 import { finished, indexesOfRecord, inForce, ownIndexesOf, recorded } from './compatibility.ts';
@@ -64,14 +64,19 @@ export async function recordFirstVersion(
   const isEmpty = async (): Promise<boolean> => {
     // Nodes refuse the rows of tenants until their space has a version in force, so no row is without its entries.
     if (space.tenant !== undefined) return true;
-    const content = await contentOfSpace(router, rowsOfSpace(space), present, {});
+    // The families come first, so that a user with rights only on the plain keys waits for no replica group.
+    const content = await contentOfSpace(router, rowsOfSpace(space).toReversed(), present, {});
     if (content === 'forbidden') throw new DtpError('not-allowed', 'The user may not read the whole space.');
     return content === 'empty';
   };
   const mayBegin = async (): Promise<boolean> => {
     const hasRows = !(await isEmpty());
     if (hasRows && !takesRows(schemaVersionFor(space).version)) return false;
-    return (await droppedIndexes(db, space, hasRows)).length === 0;
+    const dropped = await droppedIndexes(db, space, hasRows);
+    // With a stated version, only db.migrate drops an index.
+    if (dropped.length > 0 && !isImplicit) return false;
+    await changeStates(db, space, record, dropped, closingAt(1));
+    return true;
   };
   if (record.version === 0 && isImplicit && !takesRows(1)) return record;
   if (record.version === 0) await reserveNames(router, space);
@@ -104,7 +109,7 @@ export async function recordFirstVersion(
         advice: 'Run db.migrate(space) as a user with rights on all tenants.',
       });
     }
-    return readRecord(router, name);
+    return error.code === 'not-allowed' ? recordFor(router, space) : readRecord(router, name);
   }
 }
 

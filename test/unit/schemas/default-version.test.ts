@@ -38,26 +38,16 @@ describe('the first write', () => {
       expect((await readStates(db, 'user', {})).get('city').isClean).toBe(true);
     }));
 
-  it('is refused if its definition lacks a built index, until reindex has dropped that', () =>
-    atLevel6(async ({ db }) => {
+  it('closes a built index that the definition has given up, which reindex then drops', () =>
+    atLevel6(async ({ db, cluster }) => {
       await db.set(user(1), { email: 'ann', city: 'Oslo' });
       await db.finishUpgrade();
+      const reader = await cluster.connect();
+      expect(await reader.count(user.by.city.equals('Oslo'))).toBe(1);
       const narrow = space('user', User, { by: { email: 'email' }, unique: ['email'] });
-      await expect(db.set(narrow(2), { city: 'Oslo' })).rejects.toThrow("db.reindex(space, { drop: ['city'] })");
-      expect([await inForce(db), await db.count(user.by.city.equals('Oslo'))]).toEqual([0, 1]);
-      expect(await db.reindex(narrow, { drop: ['city'] })).toEqual({ rows: 1, added: 0, removed: 1 });
       await db.set(narrow(2), { email: 'bob', city: 'Oslo' });
-      expect([await inForce(db), await db.count(narrow.by.email.range())]).toEqual([1, 2]);
-    }));
-
-  it('is refused if an index has become unique, until reindex has checked it', () =>
-    atLevel6(async ({ db }) => {
-      await db.set(space('user', User, { by: options.by })(1), { email: 'ann', city: 'Oslo' });
-      await db.finishUpgrade();
-      const second = () => db.set(user(2), { email: 'ann', city: 'Oslo' });
-      await expect(second()).rejects.toThrow('call db.reindex(space).');
-      await db.reindex(user);
-      await expect(second()).rejects.toMatchObject({ code: 'unique-violation' });
+      await expect(reader.count(user.by.city.equals('Oslo'))).rejects.toMatchObject(notBuilt);
+      expect(await db.reindex(narrow, { drop: ['city'] })).toEqual({ rows: 2, added: 0, removed: 1 });
     }));
 
   it('is refused by no leftover field if the user may not read the row', () =>
@@ -73,8 +63,12 @@ describe('the first write', () => {
 
         await db.set(space('user', User.extend({ phone: z.string() }))(3), { city: 'Oslo', phone: '556' });
         await expect(feed.set(person(3), { city: 'Rome' })).rejects.toMatchObject({ code: 'not-allowed' });
+
+        await db.set(['open', 0], {});
+        await db.set(space('open', { version: 1 })(1), { city: 'Oslo', phone: '556' });
+        await expect(feed.set(space('open', User)(1), { city: 'Rome' })).rejects.toMatchObject({ code: 'not-allowed' });
       },
-      { roles: { feed: { write: [['user']] } }, users: { feed: ['feed'] } },
+      { roles: { feed: { write: [['user'], ['open']] } }, users: { feed: ['feed'] } },
     ));
 
   it('keeps fields for a user who may not put a version into force', () =>
@@ -111,27 +105,40 @@ it('db.migrate names a leftover field at level 6 as at level 7', () =>
   atLevel6(async ({ db }) => {
     await db.set(['user', 1], { city: 'Oslo', fax: '555' });
     await expect(db.migrate(user)).rejects.toThrow(/has not changed.*'fax'/);
+    await expect(db.migrate(user, { dropFields: ['fax'] })).rejects.toMatchObject({ code: 'not-supported' });
     await db.finishUpgrade();
     await expect(db.migrate(user)).rejects.toThrow(/has not changed.*'fax'/);
     expect(await db.reindex(user)).toMatchObject({ rows: 1, added: 1 });
   }));
 
-it('a new handle writes a row while the group that stores the record of its space is down', () =>
+it('db.migrate repairs a built index at level 6', () =>
+  atLevel6(async ({ db }) => {
+    await db.set(user(1), { city: 'Oslo' });
+    await db.set(['user', 2], { city: 'Oslo' });
+    expect(await db.migrate(user)).toMatchObject({ rows: 2, built: ['city'] });
+    expect(await db.count(user.by.city.equals('Oslo'))).toBe(2);
+  }));
+
+const prefixes = [...'abcdefgh'].map((name) => [name]);
+
+it.each([undefined, 'app'])('a new handle of user %s writes a row while another replica group is down', (login) =>
   run(
-    async ({ db, cluster, sleep }) => {
-      const spaces = [...'abcdefgh'].map((name) => space(name, User));
-      for (const each of spaces) await db.set(each(0), { city: 'Oslo' });
+    async ({ cluster, sleep }) => {
+      const spaces = prefixes.map(([name]) => space(name, User));
+      const early = await cluster.connect({ user: login });
+      for (const each of spaces) await early.set(each(0), { city: 'Oslo' });
       const dead = cluster.replicasOf('any').slice(0, 2);
       const isServed = (key) => dead.some((node) => !cluster.replicasOf(key).includes(node));
       const keys = spaces.map((each) => Array.from({ length: 100 }, (_, id) => each(id)).find(isServed));
       for (const node of dead) cluster.crash(node);
       await sleep(5_000);
-      const late = await cluster.connect();
+      const late = await cluster.connect({ user: login });
       await Promise.all(keys.map((key) => late.set(key, { city: 'Rome' })));
       expect(await late.getMany(keys)).toEqual(keys.map(() => ({ city: 'Rome' })));
     },
-    { nodes: 6 },
-  ));
+    { nodes: 6, roles: { app: { read: prefixes, write: prefixes } }, users: { app: ['app'] } },
+  ),
+);
 
 describe('a unique index that is not built', () => {
   it.each([
