@@ -12,7 +12,7 @@ import { Dtp, eventually, untilWhole, useClusters, type TestCluster, type TestNo
 import { filesIn, putFiles, readArchive, type Archive } from './archive.ts';
 import { releases } from './installed.ts';
 import { writeLabel } from './later-directory.ts';
-import { firstRelease } from './released.ts';
+import { firstRelease, seventhRelease } from './released.ts';
 import { expectContent, expectLogins, open, withoutKey } from './stage.ts';
 import { testedReleases } from './tested-releases.ts';
 
@@ -42,7 +42,7 @@ async function expectLaterVersions(db: Database, archive: Archive): Promise<Arch
   return { ...archive, entries: written };
 }
 
-async function expectRanges(db: Database, { entries, unfinished }: Archive): Promise<void> {
+async function expectRanges(db: Database, { entries, unfinished }: Archive, release: string): Promise<void> {
   const list = db.list([]);
   const rows = new Map((await list.toArray()).map(({ key, ...entry }) => [encodeKey(key), entry]));
   expect([...rows.keys()]).toEqual([...new Set([...entries, ...unfinished].map(({ key }) => encodeKey(key)))].sort());
@@ -69,9 +69,11 @@ async function expectRanges(db: Database, { entries, unfinished }: Archive): Pro
     rows.size,
   );
   expect(await db.transaction((tx) => tx.list([], { keysOnly: true }).toArray())).toHaveLength(left);
+  // The sequence stays if its release has marked it.
+  const kept = releases.indexOf(release) >= releases.indexOf(seventhRelease) ? 1 : 0;
   expect([await db.deleteAll([], { everything: true }), await db.count([]), await past.count([])]).toEqual([
-    left,
-    0,
+    left - kept,
+    kept,
     rows.size,
   ]);
 }
@@ -184,7 +186,7 @@ describe.each(testedReleases(...releases))('a cluster of %s', (release) => {
     const { level } = presentRelease;
     expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level });
     await expectContent(db, archive);
-    await expectRanges(db, archive);
+    await expectRanges(db, archive, release);
 
     const node = cluster.node('n1');
     const directory = path.join(cluster.dataDirectory, node.id);

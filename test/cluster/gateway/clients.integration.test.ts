@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { freePorts } from '../../../bench/free-ports.ts';
-import { open, queue, type Database } from '../../../client/index.ts';
+import { open, queue, space, type Database } from '../../../client/index.ts';
 import { requireLibrary } from '../../libraries.ts';
 import { increment, tableNamed } from '../../sim/gateway/requests.ts';
 import { runTool, useProjects } from '../deploy/folders.ts';
@@ -46,7 +46,11 @@ it('the manual’s Python example commits a row and a job, and awscli sees the t
 });
 
 it('TypeScript and Python read each other’s rows, under the application’s schema', async () => {
-  await db.set(['account', 'typescript'], { balance: 2n ** 70n, opened: new Date(0), tags: new Set(['grün']) });
+  await db.set(space('account', { version: 1 })('typescript'), {
+    balance: 2n ** 70n,
+    opened: new Date(0),
+    tags: new Set(['grün']),
+  });
   expect(await runClient(['python3', 'test/cluster/gateway/client.py', 'share', gateway.url])).toMatch(
     /ValidationException.*balance/,
   );
