@@ -1,9 +1,11 @@
 /**
  * Keeps a handle's calls that change one key in the order in which they were made. Each call enters the queue of its key at once, and
- * waits until the earlier ones have ended. The commit of any other transaction waits for the calls that are in the queues of its keys.
+ * waits until the earlier ones have ended. The commit of any other transaction waits for the calls that are in the queues of its keys,
+ * and delays none.
  *
  * Only neighbours of one group are sent together, such as several `set`s, because a node keeps their order. If it refuses some of them,
- * those are sent again in order, and before any later one.
+ * those are sent again in order, and before any later one. In a long queue, other neighbours can share a commit: see
+ * data/calls/shared-commits.ts.
  */
 export class WriteQueues {
   readonly #byKey = new Map<string, KeyQueue>();
@@ -22,7 +24,48 @@ export class WriteQueues {
     if (queue === undefined) this.#byKey.set(key, (queue = new KeyQueue(this.#byKey, key)));
     return new QueuedWrite(queue);
   }
+
+  /** Calls `next` when the writes that are in the key's queue now have left it. */
+  afterWritesOf(key: string, next: () => void): void {
+    const last = this.#byKey.get(key)?.last;
+    if (last === undefined) next();
+    else last.afterLeaving(next);
+  }
+
+  noteCommit(key: string, isRecorded: boolean, stored: Stored | undefined): void {
+    const queue = this.#byKey.get(key);
+    if (queue === undefined) return;
+    queue.isRecorded = isRecorded;
+    queue.stored = stored;
+  }
 }
+
+/** What a commit has left in a key. */
+export interface Stored {
+  readonly version: number;
+  readonly value: Uint8Array;
+}
+
+/** A waiting write that another commit may make on its behalf. */
+export interface Offer {
+  /** That commit, while it may include the write's change. */
+  readonly carrier: { readonly name: string | undefined } | undefined;
+  /** Called when the write is due. Returns true if it has put a shared commit into the queue before the write. */
+  share(position: QueuedWrite): boolean;
+  /** The call has ended. */
+  withdraw(): void;
+}
+
+/** The call behind an offer. */
+export interface Caller {
+  readonly deadlineAtMs: number;
+  isOver(): boolean;
+  resolve(result: unknown): void;
+  reject(error: unknown): void;
+}
+
+/** In a shorter queue, each write has a commit of its own. */
+const sharingLengthMin = 4;
 
 class KeyQueue {
   first: QueuedWrite | undefined;
@@ -30,7 +73,12 @@ class KeyQueue {
   /** The first write that is not sent. */
   unsent: QueuedWrite | undefined;
   entered = 0;
+  length = 0;
   sent = 0;
+  /** Whether the ledger may have recorded the latest commit. Undefined before the first. */
+  isRecorded: boolean | undefined;
+  /** By the latest commit. The cache does not keep values that expire. */
+  stored: Stored | undefined;
   /** Of the writes that are sent. */
   group: string | undefined;
   /** A write was refused. Nothing is sent until all answers show what has overtaken it. */
@@ -60,6 +108,8 @@ class KeyQueue {
 }
 
 export class QueuedWrite {
+  /** Until the write is first sent. */
+  offer: Offer | undefined;
   readonly #queue: KeyQueue;
   readonly #position: number;
   #earlier: QueuedWrite | undefined;
@@ -68,15 +118,54 @@ export class QueuedWrite {
   #group: string | undefined;
   #refusals = 0;
   #send: (() => void) | undefined;
+  #followers: (() => void)[] | undefined;
 
-  constructor(queue: KeyQueue) {
+  /** `later` must be the first write that is not sent. */
+  constructor(queue: KeyQueue, later?: QueuedWrite) {
     this.#queue = queue;
-    this.#position = queue.entered++;
-    this.#earlier = queue.last;
-    if (queue.last !== undefined) queue.last.#later = this;
-    queue.last = this;
-    queue.first ??= this;
-    queue.unsent ??= this;
+    this.#position = later === undefined ? queue.entered++ : later.#position;
+    this.#earlier = later === undefined ? queue.last : later.#earlier;
+    this.#later = later;
+    if (this.#earlier === undefined) queue.first = this;
+    else this.#earlier.#later = this;
+    if (later === undefined) queue.last = this;
+    else later.#earlier = this;
+    if (queue.unsent === later) queue.unsent = this;
+    queue.length++;
+  }
+
+  get group(): string | undefined {
+    return this.#group;
+  }
+
+  get isFirst(): boolean {
+    return this.#earlier === undefined;
+  }
+
+  get isRecorded(): boolean | undefined {
+    return this.#queue.isRecorded;
+  }
+
+  /** The next write, if it waits only for its turn. */
+  get nextReady(): QueuedWrite | undefined {
+    return this.#later !== undefined && this.#later.#send !== undefined ? this.#later : undefined;
+  }
+
+  /** Only once, because another client may change the key. */
+  takeStored(): Stored | undefined {
+    const { stored } = this.#queue;
+    this.#queue.stored = undefined;
+    return stored;
+  }
+
+  /** For `Offer.share`. */
+  enterBefore(): QueuedWrite {
+    return new QueuedWrite(this.#queue, this);
+  }
+
+  /** Calls `next` when this write and all earlier ones have left. */
+  afterLeaving(next: () => void): void {
+    (this.#followers ??= []).push(next);
   }
 
   /** Calls `send` as soon as the order allows it, which is usually at once. A write without a group is sent alone. */
@@ -93,7 +182,8 @@ export class QueuedWrite {
     const send = this.#send;
     const mayJoin = this.#group !== undefined && this.#group === queue.group;
     if (send === undefined || (queue.sent > 0 && !mayJoin)) return false;
-    this.#send = undefined;
+    if (queue.length >= sharingLengthMin && this.offer?.share(this) === true) return true;
+    this.#send = this.offer = undefined;
     this.#state = 'sent';
     queue.unsent = this.#later;
     queue.group = this.#group;
@@ -133,7 +223,11 @@ export class QueuedWrite {
     else this.#earlier.#later = this.#later;
     if (this.#later === undefined) queue.last = this.#earlier;
     else this.#later.#earlier = this.#earlier;
-    this.#earlier = this.#later = undefined;
+    queue.length--;
+    const earlier = this.#earlier;
+    const followers = this.#followers;
+    this.#earlier = this.#later = this.#followers = undefined;
+    followers?.forEach((next) => (earlier === undefined ? next() : earlier.afterLeaving(next)));
     queue.advance();
   }
 }

@@ -3,6 +3,7 @@
  * them. An `Attempt` is created only when a layer asks for it, and its hooks belong to that one run of the transaction's function.
  */
 import type { Router } from '../connection/routing.ts';
+import type { Offer } from '../connection/write-queues.ts';
 import { inspect } from '../inspect.ts';
 import { DtpError } from '../wire/errors.ts';
 import type { Results } from '../wire/messages/results.ts';
@@ -52,6 +53,8 @@ export class Attempt<Tx> {
   metHold = false;
   /** The call has its own position among the writes of its key (connection/write-queues.ts). @internal */
   isQueued = false;
+  /** Set if another commit may make the call's change. @internal */
+  offer: Offer | undefined;
   /** The deadline or the caller ended the attempt. @internal */
   wasCutShort = false;
   /** Whether an error of the function is a conflict in another system, after which it runs again. @internal */

@@ -19,7 +19,6 @@ import type { Answer, Exchange, Peer, Request } from '../connection/peer.ts';
 import { Reservation } from './reservation.ts';
 import { backoffMs, errorOf, isForOverload, remedyFor } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
-import type { QueuedWrite } from '../connection/write-queues.ts';
 import { encodeSharedBody, estimatedBytes } from '../wire/messages/codec.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -78,7 +77,7 @@ export class Commit implements Exchange {
   #peer: Peer | null = null;
   #request: Request | null = null;
   #timer: Timer | null = null;
-  #queued: QueuedWrite[] | undefined;
+  #isAbandoned = false;
   #failures = 0;
   /** The time before the deadline in which a refused commit is not sent again. */
   #resendMarginMs: number | undefined;
@@ -116,23 +115,25 @@ export class Commit implements Exchange {
   }
 
   #routeInOrder(): void {
-    const { writeQueues } = this.#router;
-    const keys = [...keysOf({ ...this.#order, reads: [] })];
-    if (!keys.some((key) => writeQueues.has(key))) return this.#route(null);
-    const queued = (this.#queued = [...new Set(keys)].map((key) => writeQueues.enter(key)));
-    let missing = queued.length;
+    const keys = new Set(this.#changedKeys);
+    let missing = keys.size;
+    if (missing === 0) return this.#route(null);
     const due = (): void => {
-      if (--missing > 0 || this.#queued === undefined) return;
-      this.#route(null);
-      this.#leaveQueues();
+      if (--missing === 0 && !this.#isAbandoned) this.#route(null);
     };
-    for (const write of queued) write.whenDue(undefined, due);
+    for (const key of keys) this.#router.writeQueues.afterWritesOf(key, due);
   }
 
-  #leaveQueues(): void {
-    const queued = this.#queued;
-    this.#queued = undefined;
-    queued?.forEach((write) => write.leave());
+  #tellQueues(version: Version, isLast: boolean): void {
+    const { writes, hold } = this.#order;
+    for (const key of this.#changedKeys) {
+      const value = isLast && hold === undefined && writes[0] === key ? writes[1] : null;
+      this.#router.writeQueues.noteCommit(key, this.isRecorded ?? true, value instanceof Uint8Array ? { version, value } : undefined);
+    }
+  }
+
+  get #changedKeys(): Iterable<string> {
+    return keysOf({ ...this.#order, reads: [] });
   }
 
   get obstacle(): Obstacle | null {
@@ -153,7 +154,7 @@ export class Commit implements Exchange {
     this.#timer?.cancel();
     this.#request?.drop();
     this.#timer = this.#peer = this.#request = null;
-    this.#leaveQueues();
+    this.#isAbandoned = true;
   }
 
   #route(avoid: Peer | null): void {
@@ -279,6 +280,7 @@ export class Commit implements Exchange {
         if (this.#router.holdsCommits) return;
         const { version, isLast } = fieldsOf(answer);
         if (this.#stage === 'sent' && (peer.session?.peer.level ?? 0) >= levelOfRecordedMarks) this.isRecorded = namesOf(answer)['recorded'] === true;
+        if (!this.#router.writeQueues.isEmpty) this.#tellQueues(version, isLast);
         if (!this.#onlyReads) this.#router.onWritten?.();
         return this.#committer.committed(version, isLast, resultsIn(answer));
       }

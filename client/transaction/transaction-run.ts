@@ -99,6 +99,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   }
 
   protected get inFlight(): boolean {
+    if (this.#hooks?.offer?.carrier !== undefined) return true;
     if (this.#hooks?.holding?.decide !== undefined) return this.#phase.at === 'deciding';
     return this.#phase.at === 'committing' && this.#phase.commit.inFlight && this.#footprint.hasChanges;
   }
@@ -111,7 +112,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   protected details(): Record<string, unknown> {
     // The ID of a hold would make dtp explain report a commit, whatever the deciding database did.
-    const transaction = this.#attempts === 0 || this.#hooks?.holding?.decide !== undefined ? undefined : this.#transaction.name;
+    const transaction = this.#attempts === 0 || this.#hooks?.holding?.decide !== undefined
+      ? undefined : (this.#hooks?.offer?.carrier ?? this.#transaction).name;
     return {
       attempts: this.#attempts, ...(this.#losses.key !== undefined && { key: this.#losses.key }),
       ...(transaction !== undefined && { transaction }),

@@ -10,18 +10,25 @@ import { expiryNames, type Expiry } from '../../keys/expiring.ts';
 import { encodeKey, type Key } from '../../keys/keys.ts';
 import { fitsRange } from '../../keys/schema-range.ts';
 import { copyOfKey, spaceOf } from '../../keys/space.ts';
+import { decodeOf } from '../../keys/stored.ts';
 import { operationOptionNames, refuseUnknown, type OperationOptions, type WriteOptions } from '../../options.ts';
 import { readAt } from '../../ranges/point-read.ts';
 import { routerOf } from '../../router-of.ts';
 import { GetCall } from '../../transaction/single.ts';
-import type { Bounds } from '../../transaction/operands.ts';
+import type { Operate } from '../../transaction/footprint.ts';
+import { encodeOperation, type Bounds } from '../../transaction/operands.ts';
+import { resultOf, valueAfter } from '../../transaction/operation-result.ts';
+import { boundCrossed, wrongOperand } from '../../transaction/run-errors.ts';
 import { entryOf, type Transaction, type VersionedValue } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Value, Version } from '../../wire/messages/transaction.ts';
+import { withoutExpiry } from '../../wire/values/expiry.ts';
+import { decodeValue } from '../../wire/values/values.ts';
 import { kindOf } from '../../wire/values/value-kinds.ts';
 import { copyOfValue } from '../../wire/values/value-copy.ts';
 import type { Handle } from '../handle.ts';
 import { isIndexed } from '../indexes/maintenance.ts';
+import type { Effect } from './shared-commits.ts';
 import { writeInOrder } from './write-order.ts';
 
 /** What the `add`, `min` and `max` calls of a transaction left in a key. */
@@ -128,12 +135,38 @@ export async function add<N extends number | bigint>(
   const { min, max, expireInMs, expireAt } = options;
   const bounds = { min, max, expireInMs, expireAt: copyOfValue(expireAt) };
   let result: OperationResult<Widened<N>> | undefined;
-  const operate = (tx: Transaction, own: Key): void => {
+  const operate = (tx: Transaction, own: Key): undefined => {
     tx.add(own, delta, bounds);
     afterCommit<Widened<N>>(routerOf(db), tx, own, (found) => (result = found));
   };
-  await writeInOrder(db, key, operate, options, readsBeforeAdding(key, delta) ? undefined : 'add');
-  return result as OperationResult<Widened<N>>;
+  const group = readsBeforeAdding(key, delta) ? undefined : 'add';
+  const effect = isIndexed(key) ? undefined : adding<Widened<N>>(delta, bounds);
+  const shared = await writeInOrder<typeof result>(db, key, operate, options, { group, effect });
+  return shared ?? (result as OperationResult<Widened<N>>);
+}
+
+/** Does what the coordinator would. */
+function adding<N>(delta: number | bigint, bounds: Bounds<number | bigint> & Expiry): Effect<OperationResult<N>> {
+  return {
+    kind: 'operation',
+    apply({ value: before }, key) {
+      const change: Operate = { kind: 'operate', operations: [encodeOperation('add', key, delta, bounds)] };
+      const stored = before === null ? undefined : { value: decodeValue(withoutExpiry(before)) };
+      const sum = resultOf(stored, change);
+      if (sum === undefined) {
+        const found = decodeOf(key, before);
+        const unbounded = resultOf(stored, { ...change, operations: [encodeOperation('add', key, delta, undefined)] });
+        if (unbounded === undefined) throw wrongOperand(key, found);
+        throw boundCrossed(key, found, unbounded < (bounds.min ?? -Infinity) ? 'min' : 'max');
+      }
+      spaceOf(key)?.validator?.checkResult(key, sum);
+      const value = valueAfter(before, change);
+      return {
+        change: { value, expiry: 'given' },
+        result: ({ version }) => ({ value: sum as N, version, expiresAt: entryOf(key, version, value)?.expiresAt }),
+      };
+    },
+  };
 }
 
 function readsBeforeAdding(key: Key, delta: unknown): boolean {

@@ -13,7 +13,20 @@ import { admit, admitAgain, knownAdmission, type Admission } from '../schemas/ad
 
 type Operation = 'expire' | 'replace';
 
-export class SpaceWrite extends WriteCall {
+/** For a key without indexes. */
+export function blindWrite(
+  db: Handle,
+  key: Key,
+  value: Value,
+  options: WriteOptions | undefined,
+  operation?: Operation,
+): WriteCall {
+  return spaceOf(key) === undefined
+    ? new WriteCall(routerOf(db), key, value, options, operation)
+    : new SpaceWrite(db, key, value, options, operation);
+}
+
+class SpaceWrite extends WriteCall {
   readonly #db: Handle;
   readonly #value: Value;
   readonly #options: WriteOptions | undefined;

@@ -1,4 +1,5 @@
 /** Changes an existing row by a patch or a function. */
+import { AsyncResource } from 'node:async_hooks';
 import { inspect } from '../../inspect.ts';
 import { expiringLike } from '../../keys/expiring.ts';
 import { isPlainObject } from '../../keys/indexes.ts';
@@ -7,8 +8,10 @@ import { decodeOf, encodeFor } from '../../keys/stored.ts';
 import { checkOperationOptions, invalid, type WriteOptions } from '../../options.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
+import type { Value as Stored } from '../../wire/messages/transaction.ts';
 import { copyOfValue } from '../../wire/values/value-copy.ts';
 import type { Handle } from '../handle.ts';
+import type { Effect } from './shared-commits.ts';
 import { writeInOrder } from './write-order.ts';
 
 /** The top-level fields to replace. One that is `undefined` stays as it is. */
@@ -36,14 +39,18 @@ function changeOf(update: unknown): Change {
   };
 }
 
+function changed(key: Key, before: Stored, change: Change): Uint8Array {
+  if (before === null) throw new DtpError('row-absent', `The row ${inspect(key)} does not exist.`, { key });
+  const row = change(decodeOf(key, before), key);
+  if (row === undefined || row instanceof Promise)
+    throw invalid('update', `a function that returns the new row of ${inspect(key)} at once,`, row);
+  return expiringLike(key, encodeFor(key, row), before);
+}
+
 function applyChange(tx: Transaction, given: Key, change: Change): Promise<unknown> {
   return tx.withValue(given, (before, key) => {
-    if (before === null) throw new DtpError('row-absent', `The row ${inspect(key)} does not exist.`, { key });
-    const row = change(decodeOf(key, before), key);
-    if (row === undefined || row instanceof Promise)
-      throw invalid('update', `a function that returns the new row of ${inspect(key)} at once,`, row);
-    const after = encodeFor(key, row);
-    tx.writeValue(key, expiringLike(key, after, before), 'given');
+    const after = changed(key, before, change);
+    tx.writeValue(key, after, 'given');
     return decodeOf(key, after);
   });
 }
@@ -78,5 +85,13 @@ export function updateIn(tx: Transaction, key: Key, update: unknown): Promise<un
 export async function updateAlone(db: Handle, key: Key, update: unknown, options: WriteOptions = {}): Promise<unknown> {
   checkOperationOptions(options);
   const change = changeOf(update);
-  return writeInOrder(db, key, (tx, own) => applyChange(tx, own, change), options);
+  const context = new AsyncResource('DTP_UPDATE');
+  const effect: Effect<unknown> = {
+    kind: 'update',
+    apply(before, own) {
+      const value = context.runInAsyncScope(() => changed(own, before.value, change));
+      return { change: { value, expiry: 'given' }, result: () => decodeOf(own, value) };
+    },
+  };
+  return writeInOrder(db, key, (tx, own) => applyChange(tx, own, change), options, { effect });
 }

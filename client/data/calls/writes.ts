@@ -1,19 +1,19 @@
 /** The writes of one key: `set`, `delete` and `expire`, with and without a condition. */
 import type { Startable } from '../../connection/begin.ts';
-import { expiring, renewalOf, valueExpiryNames, type Expiry } from '../../keys/expiring.ts';
+import { expiring, expiringLike, renewalOf, valueExpiryNames, type Expiry } from '../../keys/expiring.ts';
 import type { Key } from '../../keys/keys.ts';
-import { copyOfKey, spaceOf } from '../../keys/space.ts';
+import { copyOfKey } from '../../keys/space.ts';
 import { encodeFor } from '../../keys/stored.ts';
 import { checkOperationOptions, flagOf, invalid, operationOptionNames } from '../../options.ts';
 import type { WriteOptions } from '../../options.ts';
-import { routerOf } from '../../router-of.ts';
-import { WriteCall, type SetOptions, type Written } from '../../transaction/single.ts';
+import type { SetOptions, WriteCall, Written } from '../../transaction/single.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import type { Handle } from '../handle.ts';
 import { isIndexed } from '../indexes/maintenance.ts';
-import { SpaceWrite } from './space-write.ts';
+import { WaitingCall, type Effect, type State } from './shared-commits.ts';
+import { blindWrite } from './space-write.ts';
 import { renew, writeKeepingExpiry } from './expiry.ts';
 import { writeInOrder } from './write-order.ts';
 
@@ -61,11 +61,9 @@ export function deleting(key: Key, options: WriteOptions | undefined): Write {
 export function callFor(db: Handle, write: Write): Startable<Written | undefined> {
   const { key, value, operation, options } = write;
   if (isIndexed(key)) return { begin: () => inTransaction(db, 'any', write) };
-  const router = routerOf(db);
-  const call =
-    spaceOf(key) === undefined
-      ? new WriteCall(router, key, value, options, operation)
-      : new SpaceWrite(db, key, value, options, operation);
+  const call = blindWrite(db, key, value, options, operation);
+  if (operation !== 'replace')
+    call.offerAs((caller) => new WaitingCall(db, copyOfKey(key), effectOf('any', write), options ?? {}, caller));
   return operation === undefined ? call : { begin: () => onNode(db, call, { ...write, key: copyOfKey(key) }) };
 }
 
@@ -102,17 +100,31 @@ export function checkVersion(version: unknown): number {
   throw invalid('version', 'the version of an entry or of a write', version);
 }
 
+function holds(condition: Condition, { value, version }: State): boolean {
+  if (condition === 'any') return true;
+  return value === null ? condition === 'absent' : condition === 'present' || condition === version;
+}
+
+function effectOf(condition: Condition, { value, operation }: Write): Effect<Written | undefined> {
+  return {
+    kind: operation === 'expire' ? 'operation' : condition === 'any' ? 'write' : 'conditional',
+    apply(before, key) {
+      if (!holds(condition, before) || (operation === 'expire' && before.value === null))
+        return { result: () => undefined };
+      const result = (written: Written): Written => written;
+      if (operation === undefined || before.value === null) return { change: { value }, result };
+      const [body, model] = operation === 'expire' ? [before.value, value] : [value as Uint8Array, before.value];
+      return { change: { value: expiringLike(key, body, model), expiry: 'given' }, result };
+    },
+  };
+}
+
 /** Resolves to undefined if the condition does not hold, or if `expire` finds no value. */
 export async function inTransaction(db: Handle, condition: Condition, write: Write): Promise<Written | undefined> {
   const { value, operation, options = {} } = write;
   let written: Written | undefined;
-  const change = async (tx: Transaction, key: Key): Promise<void> => {
-    if (condition !== 'any') {
-      const stored = await tx.committedValue(key);
-      const holds =
-        stored.value === null ? condition === 'absent' : condition === 'present' || condition === stored.version;
-      if (!holds) return;
-    }
+  const change = async (tx: Transaction, key: Key): Promise<undefined> => {
+    if (condition !== 'any' && !holds(condition, await tx.committedValue(key))) return;
     if (operation === 'expire') {
       if (!(await renew(tx, key, value))) return;
     } else if (value === null) tx.delete(key);
@@ -123,6 +135,6 @@ export async function inTransaction(db: Handle, condition: Condition, write: Wri
         written = { version: outcome.version as number, transaction: tx.name as string };
     });
   };
-  await writeInOrder(db, write.key, change, options);
-  return written;
+  const effect = condition === 'any' && operation !== 'expire' ? undefined : effectOf(condition, write);
+  return (await writeInOrder(db, write.key, change, options, { effect })) ?? written;
 }
