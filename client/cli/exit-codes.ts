@@ -46,6 +46,7 @@ const endings: Record<ErrorCode, Ending> = {
   'not-ready': 'unreachable',
   'closed': 'internal',
   'row-absent': 'refused',
+  'run-finished': 'refused',
   'history-gone': 'refused',
   'lease-lost': 'refused',
   'not-supported': 'refused',

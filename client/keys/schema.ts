@@ -153,9 +153,21 @@ export class Validator {
     return this.#output(key, 'stored', 'The stored value', () => this.#validate(stored));
   }
 
-  /** The result of `add`, `min` or `max` is stored as it is, so the schema must accept it unchanged. */
-  checkResult(key: Key, result: number | bigint): void {
-    const output = this.#output(key, 'input', `The result ${inspect(result)}`, () => this.#validate(result));
+  /**
+   * The result of `add`, `min` or `max` is stored as it is, so the schema must accept it unchanged. The error has `details.bound` if the
+   * operation has only crossed a bound, from a value that fits or from an absent key.
+   */
+  checkResult(key: Key, result: number | bigint, before: unknown): void {
+    let output: unknown;
+    try {
+      output = this.#output(key, 'input', `The result ${inspect(result)}`, () => this.#validate(result));
+    } catch (error) {
+      const { code, message, details } = error as DtpError;
+      const bounds = ((details['issues'] ?? []) as Issue[]).map(boundOf);
+      const hasCrossed = bounds.length > 0 && !bounds.includes(undefined);
+      if (!hasCrossed || (before !== undefined && this.tryRead(before) === undefined)) throw error;
+      throw new DtpError(code, message, { ...details, bound: bounds[0] });
+    }
     if (output === result) return;
     const message = `The result ${inspect(result)} of ${inspect(key)} would be read as ${inspect(output)}; use get and set.`;
     throw new DtpError('value-invalid', message, { key, source: 'input', path: [], issues: [] });
@@ -211,6 +223,14 @@ function undeclaredFieldsOf(issue: Issue): FieldPath[] {
   const { code, keys, type, expected } = issue as Issue & Record<string, unknown>;
   if (code === 'unrecognized_keys' && Array.isArray(keys)) return keys.map((name: unknown) => [...pathOf(issue), name]);
   return (type === 'strict_object' && expected === 'never') || expected === 'removed' ? [pathOf(issue)] : [];
+}
+
+/** The same for the issues of a number that is out of range. */
+function boundOf(issue: Issue): 'min' | 'max' | undefined {
+  const { code, type } = issue as Issue & Record<string, unknown>;
+  const name = String(code ?? type);
+  if (['too_small', 'min_value', 'gt_value', 'min'].includes(name)) return 'min';
+  return ['too_big', 'max_value', 'lt_value', 'max'].includes(name) ? 'max' : undefined;
 }
 
 function ignore(): void {}

@@ -26,6 +26,7 @@ export const errorCodes = {
   'value-too-large': { definite: true, retryable: false, advice: 'Split the value over several keys and write them in one transaction.' },
   'value-invalid': { definite: true, retryable: false, advice: 'The message says where the value does not fit the schema of its space.' },
   'row-absent': { definite: true, retryable: false, advice: 'Check the key, or create the row with set.' },
+  'run-finished': { definite: true, retryable: false, advice: 'The run can no longer be changed. Read its result.' },
   'unique-violation': { definite: true, retryable: false, advice: 'Use another value, or change or delete the row that has this one.' },
   'index-not-built': {
     definite: true, retryable: false, advice: 'Build the index with db.reindex(space), or wait for the call that is building it.',

@@ -29,6 +29,7 @@ import { copyOfValue } from '../../wire/values/value-copy.ts';
 import type { Handle } from '../handle.ts';
 import { isIndexed } from '../indexes/maintenance.ts';
 import type { Effect } from './shared-commits.ts';
+import { checkByReading } from '../schemas/operation-checks.ts';
 import { writeInOrder } from './write-order.ts';
 
 /** What the `add`, `min` and `max` calls of a transaction left in a key. */
@@ -112,7 +113,7 @@ export async function withPredictedResults(tx: Transaction, given: unknown): Pro
   if (keys === undefined) return given;
   const replace = async (value: unknown, ancestors: readonly unknown[]): Promise<unknown> => {
     const key = keys.get(value);
-    if (key !== undefined) return { value: entryOf(key, 0, await tx.pendingValue(key))?.value };
+    if (key !== undefined) return { value: await predicted(tx, key) };
     if (typeof value !== 'object' || value === null || ancestors.includes(value)) return value;
     const inner = <T>(items: Iterable<T>): Promise<T[]> =>
       Promise.all([...items].map((item) => replace(item, [...ancestors, value]) as Promise<T>));
@@ -123,6 +124,18 @@ export async function withPredictedResults(tx: Transaction, given: unknown): Pro
     return kind === 'array' ? inner(value as unknown[]) : value;
   };
   return replace(given, []);
+}
+
+async function predicted(tx: Transaction, key: Key): Promise<unknown> {
+  const pending = await tx.pendingValue(key);
+  try {
+    return entryOf(key, 0, pending)?.value;
+  } catch (error) {
+    // The commit would have said which bound the operation crosses.
+    const encoded = encodeKey(key);
+    await checkByReading(tx, key, [...tx.footprint.entries].find((entry) => entry.key === encoded)?.change ?? null);
+    throw error;
+  }
 }
 
 export async function add<N extends number | bigint>(

@@ -3,7 +3,7 @@ import type { Key } from '../../keys/keys.ts';
 import { fitsRange, type NumberRange } from '../../keys/schema-range.ts';
 import { spaceOf } from '../../keys/space.ts';
 import { convertedOf } from '../../keys/stored.ts';
-import type { Entry, Operate } from '../../transaction/footprint.ts';
+import type { Change, Entry, Operate } from '../../transaction/footprint.ts';
 import { baseOfOperation, resultOf } from '../../transaction/operation-result.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { withoutExpiry } from '../../wire/values/expiry.ts';
@@ -34,9 +34,7 @@ export class OperationChecks {
         entry.change = bounded;
         return;
       }
-      const base = baseOfOperation(key, (await tx.committedValue(key)).value);
-      const result = resultOf(base === null ? undefined : { value: convertedOf(key, base) }, entry.change);
-      if (result !== undefined) spaceOf(key)?.validator?.checkResult(key, result);
+      await checkByReading(tx, key, change);
     });
     await Promise.all(checks);
   }
@@ -47,8 +45,16 @@ export class OperationChecks {
     if (key === undefined || change === undefined) return;
     const last = { ...change, operations: change.operations.slice(-1) };
     const result = resultOf(found === undefined ? undefined : { value: found }, last);
-    if (result !== undefined) spaceOf(key)?.validator?.checkResult(key, result);
+    if (result !== undefined) spaceOf(key)?.validator?.checkResult(key, result, found);
   }
+}
+
+/** Validates what the operations make of the key's committed value. */
+export async function checkByReading(tx: Transaction, key: Key, change: Change | null): Promise<void> {
+  const base = baseOfOperation(key, (await tx.committedValue(key)).value);
+  const before = base === null ? undefined : { value: convertedOf(key, base) };
+  const result = resultOf(before, change);
+  if (result !== undefined) spaceOf(key)?.validator?.checkResult(key, result, before?.value);
 }
 
 /**

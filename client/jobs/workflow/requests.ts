@@ -89,8 +89,7 @@ export function unknownRun({ workflow, id }: RunName): DtpError {
 }
 
 export function finishedRun({ workflow, id }: RunName, state = 'has already finished'): DtpError {
-  const details = { id, run: 'finished', advice: 'The run can no longer be changed. Read its result.' };
-  return new DtpError('invalid-argument', `Run ${id} of workflow ${workflow} ${state}.`, details);
+  return new DtpError('run-finished', `Run ${id} of workflow ${workflow} ${state}.`, { id, run: 'finished' });
 }
 
 export function startWorkflow(

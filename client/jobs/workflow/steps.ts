@@ -3,7 +3,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { hash } from 'node:crypto';
 import { tracingChannel } from 'node:diagnostics_channel';
 import { routerOf } from '../../router-of.ts';
-import { DtpError, type ErrorCode } from '../../wire/errors.ts';
+import { DtpError } from '../../wire/errors.ts';
 import { withPredictedResults } from '../../data/calls/results.ts';
 import { timeoutOf } from '../../joins/trouble.ts';
 import { isTransient, type Consumer } from '../queue/worker/consumer.ts';
@@ -14,6 +14,7 @@ import { marksOf } from '../queue/rows/repetition.ts';
 import type { OwnerCheck } from '../queue/rows/round-owners.ts';
 import { AttemptRounds } from '../queue/rows/rounds.ts';
 import type { LastFailure } from '../queue/rows/rows.ts';
+import { errorKindOf } from '../queue/worker/error-kinds.ts';
 import { postponeMsMax } from '../queue/worker/failures.ts';
 import { isA, isClusterTimeout, verdictOn, type Verdict } from '../queue/worker/outage.ts';
 import { PermanentError, RetryLater } from '../queue/queue.ts';
@@ -61,21 +62,6 @@ type FailureKind = 'counted' | 'final' | 'postponed' | 'bug' | 'unstorable';
 const stepChannel = tracingChannel<StepEvent, StepEvent>('dtp-cluster:step');
 export const backoffMaxMsDefault = 300_000;
 const stuckAfterAttempts = 3;
-const refusals: readonly ErrorCode[] = ['bound-crossed', 'unique-violation'];
-const mistakes: readonly ErrorCode[] = [
-  'invalid-argument',
-  'not-allowed',
-  'not-supported',
-  'index-not-built',
-  'space-outdated',
-  'key-unsupported',
-  'key-too-large',
-  'value-unsupported',
-  'value-too-large',
-  'value-invalid',
-  'operand-unsupported',
-  'transaction-too-large',
-];
 
 export const cancelledEnd: Change = { end: { error: cancelledText, isCancelled: true } };
 
@@ -111,13 +97,14 @@ export const longestRetryMs = ({ backoffMaxMs }: StepSettings): number => Math.m
 
 function kindOf(error: unknown, step: Pending, verdict: Verdict['kind']): FailureKind {
   if (isA(error, PermanentError)) return 'final';
+  const kind = errorKindOf(error);
   // A participant's refusal of the program's settings needs a correction, however long that takes.
-  const isMisuse = isA(error, DtpError) && mistakes.includes(error.code) && error.code !== 'not-allowed';
-  if (verdict !== undefined && !isMisuse) return verdict === 'job' ? 'counted' : 'postponed';
+  if (kind === 'mistake' || kind === 'outdated') return 'bug';
+  if (kind === 'unready') return 'postponed';
+  if (verdict !== undefined) return verdict === 'job' ? 'counted' : 'postponed';
   if (isA(error, DtpError)) {
-    // `details.run`: the step has signalled a run that is unknown or finished.
-    if (refusals.includes(error.code) || error.details['run'] !== undefined) return 'final';
-    if (mistakes.includes(error.code)) return 'bug';
+    if (kind === 'refusal') return 'final';
+    if (kind === 'access') return 'bug';
     const isOwnTimeout = error.code === 'deadline-exceeded' && step.timeoutMs !== undefined;
     return step.kind === 'transaction' && isTransient(error) && !isOwnTimeout ? 'postponed' : 'counted';
   }

@@ -3,6 +3,7 @@ import { invalid } from '../../../options.ts';
 import { decodeValue } from '../../../wire/values/values.ts';
 import type { Transaction } from '../../../transaction-api.ts';
 import { isTransient, type Consumer } from './consumer.ts';
+import { errorKindOf } from './error-kinds.ts';
 import { errorText } from '../error-text.ts';
 import { withOrigin } from '../rows/handler-origin.ts';
 import { identityOf } from '../rows/origin.ts';
@@ -91,7 +92,8 @@ export class DeadLetterHook {
     await Promise.resolve();
     const { errors = [], lastFailure: previous = envelope.lastFailure } = this.#failed.get(envelope.serial) ?? {};
     const { kind, lastFailure } = verdictOn(this.#consumer, error, previous, this.#outageMs);
-    const counts = kind === undefined ? isInListener || isRefusal(error) || !isTransient(error) : kind === 'job';
+    const isAtFault = errorKindOf(error) !== 'unready' && (isInListener || isRefusal(error) || !isTransient(error));
+    const counts = kind === undefined ? isAtFault : kind === 'job';
     this.#failed.set(envelope.serial, { errors: counts ? [...errors.slice(-roundsMax), error] : errors, lastFailure });
   }
 }

@@ -4,6 +4,7 @@ import type { Transaction } from '../../../transaction-api.ts';
 import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { DeadLetterHook, type DeadLetterListener } from './dead-letters.ts';
+import { errorKindOf } from './error-kinds.ts';
 import { errorText, stackOf } from '../error-text.ts';
 import { interruptionBy, isTagged } from './lease.ts';
 import { isA, verdictOn, type Verdict } from './outage.ts';
@@ -107,7 +108,8 @@ export class Failures {
           ...(fault.kind !== 'other' && { outages: outages + 1 }),
           ...(isInterrupted && interruptionBy(claim.lease)),
         };
-    const kind = !isAtFault ? 'postponed' : isA(thrown, PermanentError) ? 'final' : 'counted';
+    const isFinal = isA(thrown, PermanentError) || (keys.feature === 'saga' && errorKindOf(thrown) === 'refusal');
+    const kind = !isAtFault ? 'postponed' : isFinal ? 'final' : 'counted';
     return db.transaction(async (tx) => {
       const entry = await tx.entry<Envelope>(key);
       if (entry === undefined || claimedVersion(entry, claim) !== claim.version) return;

@@ -7,6 +7,7 @@ import type { Claim } from './claims.ts';
 import { noteOn, timeoutOf } from '../../../joins/trouble.ts';
 import { noEffects, type Completions, type Effects } from './completion.ts';
 import type { Consumer } from './consumer.ts';
+import { awaitsMigration } from './error-kinds.ts';
 import type { Failures, Fault } from './failures.ts';
 import { isCancellation, jobCancelled, leaseLost } from './lease.ts';
 import { withOrigin, type HandlerScope } from '../rows/handler-origin.ts';
@@ -279,8 +280,7 @@ export class JobRun<Message> {
   async #faultOf(error: unknown): Promise<Fault> {
     const { kind, lastFailure } = this.#context.failures.verdictOn(error, this.claim.envelope);
     if (kind !== undefined) return { kind, lastFailure };
-    // A worker with the definition that is in force can do the job.
-    if (codeOf(error) === 'space-outdated') return { kind: 'other', lastFailure };
+    if (awaitsMigration(error)) return { kind: 'other', lastFailure };
     const isClusterDown = !this.#isRevoked && (await isClusterTimeout(this.consumer, error));
     return { kind: isClusterDown ? 'outage' : 'job', lastFailure };
   }

@@ -5,17 +5,8 @@ import { PermanentError } from '../queue.ts';
 import type { LastFailure } from '../rows/rows.ts';
 import { tryOr } from '../../../wire/try-or.ts';
 import type { Consumer } from './consumer.ts';
+import { errorKindOf } from './error-kinds.ts';
 
-const outageCodes: readonly (ErrorCode | undefined)[] = [
-  'unreachable',
-  'unavailable',
-  'overloaded',
-  'not-ready',
-  'wrong-view',
-  'number-void',
-  'disk-full',
-  'disk-failed',
-];
 /** How long the cluster has to show that it is not the reason for a timeout. */
 const probeMs = 1_000;
 
@@ -54,7 +45,7 @@ export function verdictOn(
   if (metHeldKey(error)) return verdict('outage');
   const note = noteOn(error);
   if (note === undefined)
-    return verdict(outageCodes.includes(codeOf(error)) && !isRefusal(error) ? 'outage' : undefined);
+    return verdict(errorKindOf(error) === 'outage' && !isRefusal(error) ? 'outage' : undefined);
   // A commit with an unknown outcome may have succeeded.
   if (note.trouble === 'outage' || codeOf(error) === 'outcome-unknown') return verdict('outage');
   if (note.trouble === 'timeout' && keys.feature === 'queue') return verdict(undefined);
