@@ -97,6 +97,12 @@ export function namesField(shape: Shape, path: readonly unknown[]): boolean {
   return shapeAround(shape, path).some(({ fields }) => has(fields, path.at(-1) as string));
 }
 
+/** Whether every variant of the place names the field. */
+export function declaresField(shape: Shape, path: readonly unknown[]): boolean {
+  const variants = shapeAround(shape, path);
+  return variants.length > 0 && variants.every(({ fields }) => has(fields, path.at(-1) as string));
+}
+
 /** An object without named fields is a record, whose keys are data. */
 const catchesAll = ({ fields, each }: Variant, name: string): boolean =>
   each !== undefined && fields !== undefined && !Object.hasOwn(fields, name) && Object.keys(fields).length > 0;

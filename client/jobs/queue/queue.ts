@@ -1,5 +1,4 @@
 /** The description of a queue: its name, and the type of its messages. It needs no connection. */
-import type { Router } from '../../connection/routing.ts';
 import { Validator, type Schema } from '../../keys/schema.ts';
 import { checkRange, invalid, refuseUnknown } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
@@ -131,7 +130,6 @@ export function encodeMessage({ name, validator }: Queue<unknown, unknown>, mess
 }
 
 export function decodeMessage<Message>(
-  router: Router,
   definition: Queue<Message, unknown>,
   id: string,
   body: Uint8Array,
@@ -140,6 +138,6 @@ export function decodeMessage<Message>(
   if (validator === undefined) return decodeValue(body) as Message;
   const output = validator.read([name, id], decodeValue(body));
   const subject = feature === 'saga' ? `the input of saga ${name} ${id}` : `message ${id} of queue ${name}`;
-  checkFields(router, definition, { subject, stored: body, output });
+  checkFields(definition, { validator, subject, stored: body, output });
   return output as Message;
 }

@@ -1,6 +1,7 @@
 /** During a deployment, a worker's schema can remove a field that a newer sender has stored. The work would be done without it. */
-import type { Router } from '../../connection/routing.ts';
-import { droppedFields, pathText, type FieldPath } from '../../keys/field-paths.ts';
+import { declaresField } from '../../formats/declared-fields.ts';
+import { droppedFields, pathText } from '../../keys/field-paths.ts';
+import type { Validator } from '../../keys/schema.ts';
 import { invalid } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { decodeValue } from '../../wire/values/values.ts';
@@ -8,22 +9,19 @@ import { shortened } from './error-text.ts';
 
 export interface UnknownFieldOptions {
   /**
-   * For a stored message, input or signal with a field that this schema removes. With `refuse`, it waits for a worker that knows the
-   * field. With `drop`, the work is done without the field. By default the field is dropped with a warning.
+   * For a stored message, input or signal with a field that this schema removes. With `refuse`, the default, it waits for a worker
+   * that knows the field. With `drop`, the work is done without the field.
    */
   unknownFields?: 'refuse' | 'drop' | undefined;
 }
 
 interface Reading {
+  readonly validator: Validator;
   /** For example "message 17 of queue mails". */
   readonly subject: string;
   readonly stored: Uint8Array;
   readonly output: unknown;
 }
-
-const warningsMax = 10;
-/** By definition, the names of the fields in each warning. */
-const reported = new WeakMap<object, Set<unknown>[]>();
 
 export function unknownFieldsOf({ unknownFields }: UnknownFieldOptions): UnknownFieldOptions {
   if (unknownFields === undefined) return {};
@@ -31,37 +29,15 @@ export function unknownFieldsOf({ unknownFields }: UnknownFieldOptions): Unknown
   throw invalid('unknownFields', 'refuse or drop', unknownFields);
 }
 
-/** Throws or warns if the schema's output lacks a stored field. */
-export function checkFields(
-  router: Router,
-  definition: UnknownFieldOptions,
-  { subject, stored, output }: Reading,
-): void {
+/** Throws if the schema's output lacks a stored field. A field that the schema declares and then transforms is not lost. */
+export function checkFields(definition: UnknownFieldOptions, { validator, subject, stored, output }: Reading): void {
   if (definition.unknownFields === 'drop') return;
   // Decoded again, because a schema may change its argument.
-  const paths = droppedFields(decodeValue(stored), output);
+  const paths = droppedFields(decodeValue(stored), output).filter((path) => !declaresField(validator.declared.shape, path));
   if (paths.length === 0) return;
-  if (definition.unknownFields === 'refuse') {
-    const details = { source: 'stored', path: paths[0], issues: [] };
-    throw new DtpError(
-      'value-invalid',
-      `${problemOf(paths, subject)} Start a worker whose schema has the field.`,
-      details,
-    );
-  }
-  const earlier = reported.get(definition) ?? [];
-  if (earlier.length >= warningsMax) return;
-  const fresh = paths.filter((path) => !earlier.some((names) => names.has(path.at(-1))));
-  if (fresh.length === 0) return;
-  reported.set(definition, [...earlier, new Set(fresh.map((path) => path.at(-1)))]);
-  router.environment.warn?.(
-    `${problemOf(fresh, subject)} Give the definition unknownFields: 'refuse' to wait for a worker that knows the field, ` +
-      "or 'drop' if it is not needed.",
-    'DTP_FIELD_DROPPED',
-  );
-}
-
-function problemOf(paths: readonly FieldPath[], subject: string): string {
   const names = [...new Map(paths.map((path) => [path.at(-1), path])).values()].map(pathText);
-  return `This worker's schema removes the field${names.length > 1 ? 's' : ''} ${shortened(names.join(', '), 500)} from ${subject}.`;
+  const fields = `field${names.length > 1 ? 's' : ''} ${shortened(names.join(', '), 200)}`;
+  const advice = "Start a worker whose schema has the field, or give the definition unknownFields: 'drop'.";
+  const details = { source: 'stored', path: paths[0], issues: [], advice };
+  throw new DtpError('value-invalid', `This worker's schema removes the ${fields} from ${subject}. ${advice}`, details);
 }

@@ -25,7 +25,7 @@ export const readInput = (db: Reader, rows: RunRows, run: Run): Promise<Uint8Arr
 /** `stored` is the result of `readInput`. Throws if the schema refuses it. */
 export function argumentOf(
   definition: Workflow,
-  { id, router }: RunRows,
+  { id }: RunRows,
   run: Run,
   stored: Uint8Array | undefined,
 ): Argument {
@@ -34,7 +34,8 @@ export function argumentOf(
   if (validator === undefined || rowOf(run) !== undefined)
     return { value: decodeValue(stored), row: rowOf(run) ?? 'input' };
   const value = validator.read(id, decodeValue(stored));
-  checkFields(router, definition, {
+  checkFields(definition, {
+    validator,
     subject: `the input of run ${id} of workflow ${definition.name}`,
     stored,
     output: value,

@@ -255,9 +255,11 @@ export class Waits {
         take(tx, stored, { ...content, error: errorText(error) }),
       );
     }
-    if (content.isChecked && sent !== undefined) {
+    const validator = this.#definition.schemas.signals?.get(channel);
+    if (validator !== undefined && sent !== undefined) {
       const subject = `the signal ${channel} to run ${rows.id} of workflow ${rows.workflow}`;
-      checkFields(rows.router, this.#definition, {
+      checkFields(this.#definition, {
+        validator,
         subject,
         stored: sent,
         output: content.value && decodeValue(content.value),

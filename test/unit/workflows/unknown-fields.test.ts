@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { queue, saga, workflow } from '../../../client/index.ts';
-import { warningsOf, withRun } from './helpers.ts';
+import { completed, warningsOf, withRun } from './helpers.ts';
 
 const line = z.object({ cents: z.number() });
 const older = z.array(line);
@@ -50,10 +50,10 @@ describe.each([
   ],
 ])('a %s', (_what, send, work) => {
   it.each([
-    [undefined, [{ cents: 450 }], [expect.stringContaining('removes the field 0.currency')]],
-    ['drop', [{ cents: 450 }], []],
-    ['refuse', sent, []],
-  ])('with unknownFields: %s arrives as %j', (unknownFields, value, expected) =>
+    [undefined, sent],
+    ['drop', [{ cents: 450 }]],
+    ['refuse', sent],
+  ])('with unknownFields: %s arrives as %j', (unknownFields, value) =>
     withRun(async ({ db, sleep, until }) => {
       const seen = [];
       const warnings = warningsOf(db);
@@ -63,17 +63,27 @@ describe.each([
       await sleep(500).then(() => worker.stop());
       start(newer);
       await until(() => seen.length > 0);
-      expect([seen, warnings]).toEqual([[value], expected]);
+      expect([seen, warnings]).toEqual([[value], []]);
     }),
   );
 });
 
-it('names all the fields of a wide message in one warning', () =>
+it('names all the fields of a wide message in one error', () =>
   withRun(async ({ db }) => {
-    const warnings = warningsOf(db);
-    for (const cents of [1, 2]) await db.enqueue(queue('q'), { cents, a: 1, b: 2, c: 3 });
-    await db.work(queue('q', line), () => {}).idle();
-    expect(warnings).toEqual([expect.stringContaining('removes the fields a, b, c from')]);
+    await db.enqueue(queue('q'), { cents: 1, a: 1, b: 2, c: 3 });
+    const error = await new Promise((onError) => db.work(queue('q', line), () => {}, { ...waiting, onError }));
+    expect(error).toMatchObject({ message: expect.stringContaining('removes the fields a, b, c from') });
+  }));
+
+it('lets a schema transform a field that it declares, but not one that only another variant declares', () =>
+  withRun(async ({ start, work, reaches, result }) => {
+    const variants = z.union([line.extend({ kind: z.literal('cash') }), line.extend({ currency: z.string() })]);
+    const schema = variants.transform(({ cents }) => ({ kind: 'paid', euros: cents / 100 }));
+    await start('w', { kind: 'cash', cents: 450 }, 'known');
+    await start('w', { kind: 'cash', cents: 450, currency: 'CHF' });
+    work(workflow('w', (_wf, input) => input.euros, { schema }));
+    expect(await result('known')).toEqual(completed(4.5));
+    expect((await reaches('stuck')).error).toContain('removes the field currency');
   }));
 
 it('refuses another value of the option', () => {

@@ -392,7 +392,7 @@ export class Relay<Message> implements Worker {
         id: checkName('id', id, 512),
         deduplicationId: id === serial ? serial : (envelope.origin ?? serial),
         ...(trace && { traceContext: trace }),
-        message: decodeMessage(this.#consumer.router, this.#queue, id, body),
+        message: decodeMessage(this.#queue, id, body),
         orderBy,
         ...(orderByValue !== undefined && { orderByValue }),
       };

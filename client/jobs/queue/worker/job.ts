@@ -294,7 +294,7 @@ export class JobRun<Message> {
   /** Decodes a message or a saga's input. Another version of the program may have a schema that accepts it. */
   decode<Value>(queue: Queue<Value, unknown>, id: string, body: Uint8Array): Value {
     try {
-      return decodeMessage(this.consumer.router, queue, id, body);
+      return decodeMessage(queue, id, body);
     } catch (error) {
       if (codeOf(error) === 'value-invalid') this.#isAtFault = this.#context.onInvalid();
       throw error;
