@@ -1,8 +1,10 @@
 /** Words for jobs and queues that `dtp queue` and the dashboard share. */
+import { plural } from '../../diagnosis/problem.ts';
 import type { JobInfo, QueueLimit, QueueStatus } from '../../index.ts';
 
 const causes: Record<NonNullable<JobInfo['waitsFor']>, string> = {
   'ordering-key': 'behind an earlier job of its ordering key',
+  'dead-letter': 'behind a dead letter of its ordering key',
   transaction: 'a joined database has not committed yet',
   resume: 'the queue is paused',
   worker: 'the queue has no worker',
@@ -25,6 +27,9 @@ export function limitText({ jobs, perMs = 0, running }: QueueLimit): string {
 export const lacksWorker = ({ workers, paused, oldestAgeMs, schedules }: QueueStatus): boolean =>
   workers === 0 && !paused && (oldestAgeMs !== null || schedules.some(({ next }) => next.getTime() < Date.now()));
 
-export function notesOn({ warnings, blockedBy }: QueueStatus): string[] {
-  return [...warnings, ...(blockedBy === null ? [] : [`Message ${blockedBy.id} blocks the relay: ${blockedBy.error}`])];
+export function notesOn({ warnings, blockedBy, heldBack }: QueueStatus): string[] {
+  const holds = heldBack
+    .filter(({ jobs }) => jobs > 0)
+    .map(({ id, orderBy, jobs }) => `Dead letter ${id} holds back ${plural(jobs, 'job')} of the ordering key ${orderBy}. Retry or drop it.`);
+  return [...warnings, ...holds, ...(blockedBy === null ? [] : [`Message ${blockedBy.id} blocks the relay: ${blockedBy.error}`])];
 }

@@ -13,6 +13,7 @@ const meanings = new Map([
   ['head', 'claims of priority and lane'],
   ['id', 'job id'],
   ['dead', 'dead letter'],
+  ['held', 'hold of a dead letter on ordering key'],
   ['hold', 'wait for branch'],
   ['state', 'state of'],
   ['result', 'result of'],

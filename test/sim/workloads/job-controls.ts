@@ -44,6 +44,13 @@ function randomFailure({ hasty, random }: Client): Error | undefined {
 const append = async (tx: Transaction, key: string[], item: unknown): Promise<void> =>
   tx.set(key, [...((await tx.get<unknown[] | undefined>(key)) ?? []), item]);
 
+/** Acts as the operator of a queue whose dead letters hold ordering keys. Resolves to its depth before that. */
+async function dropHolders({ db }: Client): Promise<number> {
+  const { depth, heldBack } = await db.queues.status(jobs);
+  for (const { id } of heldBack) await db.queues.drop(jobs, id);
+  return depth;
+}
+
 /** Each job ends in exactly one way: done, dead or cancelled. The last revision of a replaced one runs, and none runs twice. */
 export const jobEdits: MakeWorkload = (random, _nowMs, chronicle) => {
   const ids: [name: string, id: string][] = [];
@@ -94,6 +101,9 @@ export const jobEdits: MakeWorkload = (random, _nowMs, chronicle) => {
       if (count++ >= 100) return client.sleep(20);
       if (ids.length > 0 && chance.chance(0.3))
         return cancel(client, (chance.chance(0.6) ? running.pop() : undefined) ?? chance.pick(ids.slice(-8)));
+      const last = ids.at(-1 - chance.below(8));
+      if (last !== undefined && chance.chance(0.3))
+        await perform(client, `drop ${last[0]}`, (terms) => db.queues.drop(jobs, last[1], terms));
       const options = {
         orderBy: chance.pick([undefined, undefined, 'a', 'b']),
         priority: chance.pick([0, 0, 1]),
@@ -115,7 +125,7 @@ export const jobEdits: MakeWorkload = (random, _nowMs, chronicle) => {
     },
     linger: (client) => consumers.linger(client),
     async finish(client) {
-      await consumers.drain(client, async () => (await client.db.queues.status(jobs)).depth);
+      await consumers.drain(client, () => dropHolders(client));
       const ends = await readAll<(string | number)[]>(client, 'ends');
       for (const [key, revision] of await readAll<number>(client, 'sent')) {
         const name = key as string;

@@ -8,6 +8,7 @@ import { deadLetterOf, type DeadLetter } from '../worker/dead-letters.ts';
 import { listJobs, readJob, type JobInfo, type JobsOptions } from './job-info.ts';
 import { limited, type LimitedHandle } from '../limited.ts';
 import { checkLimit } from '../worker/limits.ts';
+import { releaseKey } from '../rows/held-keys.ts';
 import { Locator } from '../rows/locate.ts';
 import { admit } from '../rows/place.ts';
 import { checkJobId, checkName, checkQueue, limitOf, plainQueue, type QueueName } from '../queue.ts';
@@ -127,12 +128,12 @@ export class Queues {
     return envelope && deadLetterOf(envelope);
   }
 
-  /** Enqueues a dead letter again, with its id and a fresh count of attempts. Resolves to whether it existed. */
+  /** Enqueues a dead letter again, with its id and a fresh count of attempts, before the jobs that it holds back. Resolves to whether it existed. */
   async retry(queue: QueueName | string, id: string, options?: TransactionOptions): Promise<boolean> {
     return this.#takeDeadLetter(keysOf(queue), id, 'retry', options);
   }
 
-  /** Deletes a dead letter. Resolves to whether it existed. */
+  /** Deletes a dead letter, and frees the jobs that it holds back. Resolves to whether it existed. */
   async drop(queue: QueueName | string, id: string, options?: TransactionOptions): Promise<boolean> {
     return this.#takeDeadLetter(keysOf(queue), id, 'drop', options);
   }
@@ -196,8 +197,11 @@ export class Queues {
       tx.delete(key);
       const fresh = Object.fromEntries(Object.entries(envelope).filter(([field]) => !attemptFields.includes(field)));
       if (isRestoredJob(envelope)) fresh['wasRestored'] = true;
-      if (action === 'retry') await admit(tx, routerOf(this.#db), keys, fresh as Envelope);
-      else retireId(tx, keys, envelope);
+      const router = routerOf(this.#db);
+      const retried = action === 'retry' ? (fresh as Envelope) : undefined;
+      const hadKey = await releaseKey(tx, router, keys, envelope, retried);
+      if (retried === undefined) retireId(tx, keys, envelope);
+      else if (!hadKey) await admit(tx, router, keys, retried);
       return true;
     }, options);
   }

@@ -30,9 +30,9 @@ export interface JobInfo extends DeadLetter {
   readonly orderBy: string | null;
   /**
    * Why a waiting job has not started. `worker`: the queue has none. `turn`: all are busy. `transaction`: a joined
-   * database has not committed.
+   * database has not committed. `dead-letter`: one holds its ordering key.
    */
-  readonly waitsFor: 'ordering-key' | 'transaction' | 'resume' | 'worker' | 'limit' | 'turn' | null;
+  readonly waitsFor: 'ordering-key' | 'dead-letter' | 'transaction' | 'resume' | 'worker' | 'limit' | 'turn' | null;
   /** The last value of `job.progress` in the running attempt. */
   readonly progress: unknown;
   /** Whether the running job was replaced. The message, times and errors are then those of its successor. */
@@ -54,7 +54,10 @@ interface View {
 }
 
 async function causeOfWait({ db, keys, control }: View, { address, value }: Located): Promise<JobInfo['waitsFor']> {
-  if (!isPlace(address)) return 'ordering-key';
+  if (!isPlace(address)) {
+    const isHeld = control.settings.hasHolds === true && (await db.get(keys.held(value.orderBy as string))) !== undefined;
+    return isHeld ? 'dead-letter' : 'ordering-key';
+  }
   for (const branch of value.heldBy ?? []) if ((await db.get(keys.hold(branch))) !== undefined) return 'transaction';
   if (control.settings.paused === true) return 'resume';
   if (control.leases.size === 0) return 'worker';

@@ -9,7 +9,7 @@ import { isOldSerial } from '../rows/ids.ts';
 import type { LimitedHandle } from '../limited.ts';
 import type { Located } from '../rows/locate.ts';
 import { gapIdPrefix, kindOf, lanesOf, positionAt, timeOf } from '../rows/rows.ts';
-import type { Blockage, Envelope, LaneName, Place, QueueKeys, QueueLimit, Settings } from '../rows/rows.ts';
+import type { Blockage, Chain, Envelope, HeldKey, LaneName, Place, QueueKeys, QueueLimit, Settings } from '../rows/rows.ts';
 import { presentOf, readHeads, withHistory } from '../rows/scan.ts';
 import type { StoredSchedule } from '../producer/schedules.ts';
 
@@ -24,6 +24,8 @@ export interface QueueStatus {
   readonly running: number;
   /** The number of dead letters. */
   readonly deadLetters: number;
+  /** The first 100 dead letters that hold an ordering key, each with the number of jobs that wait behind it. */
+  readonly heldBack: readonly { id: string; orderBy: string; jobs: number }[];
   /** Delayed messages that the workers' schema does not accept. They wait for a worker that accepts them. */
   readonly stuck: number;
   /** The counts that stopped because of `countUpTo`, and are lower bounds. */
@@ -148,10 +150,29 @@ export function readStatus(db: LimitedHandle<unknown>, keys: QueueKeys, countUpT
   const present = async (): Promise<number> => {
     const settings = await db.get<Settings | undefined>(keys.control('settings'));
     const lanes = lanesOf(settings).map((lane) => keys.lane(lane));
-    return presentOf(db, [keys.control(), ...lanes, ...keys.chainedShards(), keys.dead(), keys.stuck()], db.limit());
+    const others = [keys.dead(), keys.stuck(), ...(settings?.hasHolds === true ? [keys.held()] : [])];
+    return presentOf(db, [keys.control(), ...lanes, ...keys.chainedShards(), ...others], db.limit());
   };
   return withHistory(db, async (at) =>
     statusAt(db, keys, await readControl(db, keys, at ?? (await present())), countUpTo),
+  );
+}
+
+const heldKeysMax = 100;
+
+async function heldBackAt(db: Handle<unknown>, keys: QueueKeys, at: number, hasGaps: boolean): Promise<QueueStatus['heldBack']> {
+  const jobsBehind = async (orderBy: string): Promise<number> => {
+    const [chain] = await db.list<Chain>(keys.chain(orderBy), { at }).toArray();
+    let jobs = chain === undefined ? 0 : chain.value.end - chain.value.first - 1;
+    if (hasGaps) for await (const { value } of db.list<Envelope>(keys.chained(orderBy), { at })) if (value.isGap) jobs--;
+    return jobs;
+  };
+  const rows = await db.list<HeldKey>(keys.held(), { at, limit: heldKeysMax }).toArray();
+  return Promise.all(
+    rows.map(async ({ key, value }) => {
+      const orderBy = key[1] as string;
+      return { id: value.id, orderBy, jobs: await jobsBehind(orderBy) };
+    }),
   );
 }
 
@@ -205,6 +226,7 @@ async function statusAt(
     delayed: delayed.total,
     running,
     deadLetters: dead.total,
+    heldBack: settings.hasHolds === true ? await heldBackAt(db, keys, at, gaps.total > 0) : [],
     stuck: stuck.total,
     capped: (['depth', 'delayed', 'deadLetters', 'stuck'] as const).filter((field) => tallies[field].isCapped),
     oldestAgeMs: oldest === -Infinity ? null : Math.max(0, Math.round(oldest)),

@@ -9,6 +9,7 @@ import { routerOf } from '../../../router-of.ts';
 import type { Transaction } from '../../../transaction/transaction.ts';
 import type { Handle } from '../../../data/handle.ts';
 import { editsOf } from './edits.ts';
+import { releaseKey } from '../rows/held-keys.ts';
 import { isOldSerial } from '../rows/ids.ts';
 import { holderIn, holderOf, Locator, type Located } from '../rows/locate.ts';
 import { admit, put, putGap } from '../rows/place.ts';
@@ -101,7 +102,8 @@ async function remove(
   retireId(tx, keys, id === undefined || scheduledFor !== undefined ? envelope : { ...envelope, deduplicateMs: 0 });
   if (holder !== undefined && !isOldSerial(holder) && isPlace(address))
     tx.set(keys.control('cancelled', address.position), holder, { expireInMs: noticeMs });
-  if (orderBy === undefined || address === 'dead') return;
+  if (orderBy === undefined) return;
+  if (address === 'dead') return void (await releaseKey(tx, router, keys, envelope));
   const [relay] = await Promise.all([
     tx.get(keys.control('relay')),
     isPlace(address) ? advanceChain(tx, router, keys, orderBy) : unlink(tx, keys, address, found),

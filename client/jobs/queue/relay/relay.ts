@@ -126,6 +126,8 @@ function msUntilDue({ dueAt, runAt, committed }: Entry, clock: ClusterClock): nu
 class Backlog {
   /** The new keys of messages that became the first of their ordering key. */
   readonly moved = new Map<string, Key>();
+  /** The ordering keys of dead letters that workers have left. Whoever releases one makes the relay list again. */
+  readonly heldKeys = new Set<unknown>();
   /** When the first postponed message may be due, by the local timers. */
   wakeAtMs = Infinity;
   hasDates = false;
@@ -153,6 +155,7 @@ class Backlog {
     const batch: Entry[] = [];
     for (let bytes = 0; this.size > 0 && batch.length < count && bytes < batchBytesMax;) {
       const entry = this.#entries[this.#next++] as Entry;
+      if (this.heldKeys.has(entry.orderBy)) continue;
       const waitMs = msUntilDue(entry, clock);
       if (waitMs > 0 || this.#blockedKeys.has(entry.orderBy)) {
         this.#postponed.push(entry);
@@ -247,6 +250,8 @@ export class Relay<Message> implements Worker {
       const list = db.list<Envelope>(keys.messages(), { at });
       const listed: Entry[] = [];
       for await (const row of list) listed.push(entryOf(row));
+      if ((await db.get<Settings | undefined>(keys.control('settings')))?.hasHolds === true)
+        for await (const { key } of db.list(keys.held(), { at: list.at, keysOnly: true })) backlog.heldKeys.add(key[1]);
       backlog.add(listed);
       return list.at as number;
     });

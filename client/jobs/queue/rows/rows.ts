@@ -170,6 +170,12 @@ export interface Chain {
   readonly end: number;
 }
 
+/** The dead letter that is the first message of an ordering key. See held-keys.ts. */
+export interface HeldKey {
+  readonly id: string;
+  readonly serial: string;
+}
+
 export interface QueueLimit {
   /** At most this many attempts start within any `perMs`. */
   readonly jobs?: number | undefined;
@@ -200,6 +206,8 @@ export interface Settings {
   readonly isEdited?: boolean;
   /** See round-owners.ts. */
   readonly hasRounds?: boolean;
+  /** Set by the first dead letter that holds an ordering key. */
+  readonly hasHolds?: boolean;
   readonly paused?: boolean;
   /** See general-pause.ts. */
   readonly generalPause?: { readonly wasPaused: boolean };
@@ -268,8 +276,8 @@ export class QueueKeys {
   }
 
   /** A message behind the first of its ordering key. */
-  chained(orderBy: string, number: number): Parts {
-    return [this.family(messageMark, 'chained', shardOf(orderBy)), orderBy, number];
+  chained(orderBy: string, ...number: [number] | []): Parts {
+    return [this.family(messageMark, 'chained', shardOf(orderBy)), orderBy, ...number];
   }
 
   chainedShards(): Parts[] {
@@ -339,6 +347,10 @@ export class QueueKeys {
 
   chain(orderBy: string): Parts {
     return [this.family('chain', shardOf(orderBy)), orderBy];
+  }
+
+  held(...orderBy: [string] | []): Parts {
+    return [this.family('held'), ...orderBy];
   }
 
   head({ priority, lane }: LaneName): Parts {

@@ -9,8 +9,8 @@ import { clockOf } from '../clock.ts';
 import type { QueueKeys, Seed, Settings } from './rows.ts';
 import { limits } from '../../../wire/limits.ts';
 
-/** A priority, cancelling and replacing, or the rows of round-owners.ts. */
-type Use = number | 'edits' | 'rounds';
+/** A priority, cancelling and replacing, or the rows of round-owners.ts or held-keys.ts. */
+type Use = number | 'edits' | 'rounds' | 'holds';
 
 const outside = new WeakMap<object, { readonly db: Handle; readonly registered: Map<string, Promise<void>> }>();
 
@@ -24,9 +24,10 @@ export function registerOutside(tx: Transaction, db: Handle): void {
 
 /** Undefined if the settings already have it. */
 function withUse(settings: Settings | undefined, use: Use): Settings | undefined {
-  const { isEdited, hasRounds, priorities = [] } = settings ?? {};
+  const { isEdited, hasRounds, hasHolds, priorities = [] } = settings ?? {};
   if (use === 'edits') return isEdited === true ? undefined : { ...settings, isEdited: true };
   if (use === 'rounds') return hasRounds === true ? undefined : { ...settings, hasRounds: true };
+  if (use === 'holds') return hasHolds === true ? undefined : { ...settings, hasHolds: true };
   return priorities.includes(use) ? undefined : { ...settings, priorities: [...priorities, use] };
 }
 

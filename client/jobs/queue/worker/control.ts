@@ -24,6 +24,7 @@ const crowd = { leasesMin: 40, pauseMsMax: 800, shareOfLease: 1 / 10 } as const;
 export class Control {
   isPaused = false;
   hasRounds = false;
+  hasHolds = false;
   #isInGeneralPause = false;
   limit: QueueLimit | undefined;
   /** The highest priority that the queue has ever had. */
@@ -125,8 +126,9 @@ export class Control {
     if (kind === 'lease') this.#leases.observe(name as string, version, value as number | undefined);
     if (kind === 'lease') this.liveLeases[value === undefined ? 'delete' : 'add'](name as string);
     if (kind === 'settings') {
-      const { paused, limit, hasRounds = false, priorities = [] } = (value ?? {}) as Settings;
+      const { paused, limit, hasRounds = false, hasHolds = false, priorities = [] } = (value ?? {}) as Settings;
       this.hasRounds = hasRounds;
+      this.hasHolds = hasHolds;
       this.priorityMax = Math.max(0, ...priorities);
       [this.isPaused, this.limit] = [paused === true, limit];
       this.#isInGeneralPause = isInGeneralPause(value as Settings | undefined);

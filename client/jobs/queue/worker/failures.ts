@@ -8,6 +8,7 @@ import { errorKindOf } from './error-kinds.ts';
 import { errorText, stackOf } from '../error-text.ts';
 import { interruptionBy, isTagged } from './lease.ts';
 import { isA, verdictOn, type Verdict } from './outage.ts';
+import { holdKey } from '../rows/held-keys.ts';
 import { put, putInLane } from '../rows/place.ts';
 import { PermanentError, RetryLater } from '../queue.ts';
 import { release } from './release.ts';
@@ -203,7 +204,11 @@ export class Failures {
     tx.delete(keys.message(place, place.position));
     if (verdict === 'dead') put(tx, keys, 'dead', envelope);
     else retireId(tx, keys, envelope);
-    if (envelope.orderBy !== undefined) await advanceChain(tx, router, keys, envelope.orderBy);
+    const { orderBy, scheduledFor } = envelope;
+    // A schedule's ordering key only prevents overlap, and one failure must not end the schedule.
+    const holds = verdict === 'dead' && scheduledFor === undefined;
+    if (orderBy !== undefined)
+      await (holds ? holdKey(tx, keys, orderBy, envelope) : advanceChain(tx, router, keys, orderBy));
     const hookError = verdict === 'dead' ? await this.#hook.run(tx, envelope) : undefined;
     if (hookError !== undefined) put(tx, keys, 'dead', this.#failure(envelope, hookError, 'final').envelope);
     return true;

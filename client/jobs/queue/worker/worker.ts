@@ -22,6 +22,7 @@ import { limitOf, type Queue } from '../queue.ts';
 import type { Envelope } from '../rows/rows.ts';
 import { cleanUpMs, graceMsOf, invalidMessageRule, retrySettingsOf } from './work-options.ts';
 import { queueWorkOptionNames, workOptionNames } from './work-options.ts';
+import { releaseAbandonedKeys } from '../rows/held-keys.ts';
 import { deleteAbandonedReceipts } from '../rows/receipts.ts';
 import { deleteEndedRounds, type OwnerCheck } from '../rows/round-owners.ts';
 import type { QueueWorkOptions, StopOptions, Worker, WorkOptions } from './work-options.ts';
@@ -45,6 +46,8 @@ const fillMs = 250;
 const revisitMs = 10_000;
 const sweepMs = 600_000;
 const receiptSweepMs = 86_400_000;
+/** The pause between checks of the held ordering keys grows with their number. */
+const holdSweep = { minMs: 10_000, perKeyMs: 100 };
 
 export function work<Message>(
   db: Handle<Transaction>,
@@ -132,8 +135,14 @@ export class QueueWorker<Message> implements Worker {
     const sweepReceipts = (): Promise<void> =>
       deleteAbandonedReceipts(consumer, extras.ownerExists).then(() => consumer.sleep(receiptSweepMs));
     void consumer.sleep(sweepMs).then(() => consumer.loop(sweepReceipts));
+    let sweepingHolds: Promise<void> | undefined;
+    const sweepHolds = async (): Promise<void> => {
+      const checked = await releaseAbandonedKeys(consumer.db, consumer.keys);
+      await consumer.sleep(Math.min(receiptSweepMs, holdSweep.minMs + checked * holdSweep.perKeyMs));
+    };
     const onControl = (hasEnded: boolean): void => {
       if (this.#control.hasRounds) sweeping ??= consumer.loop(sweep);
+      if (this.#control.hasHolds) sweepingHolds ??= consumer.loop(sweepHolds);
       if (hasEnded) leaseEnded.notify();
       this.#dropCancelled();
       onChange();
