@@ -23,6 +23,12 @@ export function featureOf(key: unknown): { feature: Feature; name: string } | un
   return { feature: family[1] as Feature, name: String(family[2]) };
 }
 
+/** Their rows hold results, which may have typed keys. */
+export function isOfRunOrSaga(key: unknown): boolean {
+  const family: unknown = Array.isArray(key) ? key[0] : undefined;
+  return Array.isArray(family) && family[0] === featureMark && (family[1] === 'workflow' || family[1] === 'saga');
+}
+
 /** Whether this is the row by which a handler's transaction proves its commit. It does not count towards the limits. */
 export function isProofKey(key: unknown): boolean {
   const isOfJobs = ['queue', 'saga', 'workflow'].includes(featureOf(key)?.feature ?? '');

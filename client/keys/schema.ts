@@ -63,9 +63,9 @@ export class Validator {
    * The bytes to store for a value. Reads validate again, so the schema must accept the stored form and leave it unchanged.
    * That depends on the value (0 survives a multiplication, an optional field may be absent), so every write checks it.
    */
-  encode(key: Key, value: unknown, schemaVersion?: SchemaVersion): Uint8Array {
+  encode(key: Key, value: unknown, schemaVersion?: SchemaVersion, write = encodeVersioned): Uint8Array {
     const output = this.#output(key, 'input', 'The value', () => this.#validate(value));
-    const bytes = encodeVersioned(output, schemaVersion);
+    const bytes = write(output, schemaVersion);
     let reread: Uint8Array;
     try {
       reread = encodeVersioned(this.#readAsIs(key, decodeValue(bytes)), schemaVersion);

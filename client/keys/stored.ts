@@ -1,7 +1,8 @@
 /** Encodes and decodes values. Errors include the key, because a transaction may set hundreds. */
 import { withSequenceMarkOf } from '../formats/sequence-mark.ts';
 import { inspect } from '../inspect.ts';
-import { featureOf } from './feature-keys.ts';
+import { encodeWithKeys } from './carried-keys.ts';
+import { featureOf, isOfRunOrSaga } from './feature-keys.ts';
 import type { FieldPath } from './field-paths.ts';
 import type { Key } from './keys.ts';
 import { converted, schemaVersionFor, spaceOf, valueStored } from './space.ts';
@@ -22,6 +23,7 @@ import { decodeValue, encodeVersioned } from '../wire/values/values.ts';
 export function encodeFor(key: Key, value: unknown): Uint8Array {
   try {
     const space = spaceOf(key);
+    if (space === undefined && isOfRunOrSaga(key)) return encodeWithKeys(value);
     return space?.validator?.encode(key, value, space.versioning) ?? encodeVersioned(value, space?.versioning);
   } catch (error) {
     throw withKey(error, key);

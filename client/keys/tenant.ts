@@ -55,7 +55,7 @@ export interface TenantSpace<
   in(...id: Id): SpaceInTenant<Value, Input, Name, Id, RowId, Types>;
   /** Selects the rows of the space in all tenants. */
   readonly all: () => Parts & Selecting<Value, TenantKey<Id, RowId>>;
-  /** Gives a plain key its space back, for example one from a job's message. A key outside the space is refused. */
+  /** Gives a plain key its space back, for example one from a stored value. A key outside the space is refused. */
   from(key: Key): TypedKey<Value, Input, TenantKey<Id, RowId>>;
   /** The lookups across all tenants, by the name of a global index. */
   readonly by: Lookups<Value, Global, TenantKey<Id, RowId>, Types>;

@@ -121,7 +121,7 @@ export async function withPredictedResults(tx: Transaction, given: unknown): Pro
     if (kind === 'object') return Object.fromEntries(await inner(Object.entries(value)));
     if (kind === 'map') return new Map(await inner(value as Map<unknown, unknown>));
     if (kind === 'set') return new Set(await inner(value as Set<unknown>));
-    return kind === 'array' ? inner(value as unknown[]) : value;
+    return kind === 'array' && spaceOf(value as Key) === undefined ? inner(value as unknown[]) : value;
   };
   return replace(given, []);
 }

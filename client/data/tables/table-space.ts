@@ -3,7 +3,7 @@ import { levelOfDefaultVersions } from '../../formats/space-record.ts';
 import { inspect } from '../../inspect.ts';
 import { expiring } from '../../keys/expiring.ts';
 import { encodeKey, type Key } from '../../keys/keys.ts';
-import { inSpace, isOfTable, spaceFrom, spaceNameOf, spaceOf } from '../../keys/space.ts';
+import { inSpace, isOfTable, registered, spaceFrom, spaceNameOf, spaceOf } from '../../keys/space.ts';
 import type { Parts, Space, SpaceDefinition, TypedKey } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import { invalid } from '../../options.ts';
@@ -91,5 +91,5 @@ export async function tableSpace<Value = Record<string, unknown>, Input = Value>
     });
     return inSpace(space, rowKey(name, groups));
   };
-  return Object.assign(spaceFrom(space) as object, { keyOf }) as TableSpace<Value, Input>;
+  return Object.assign(spaceFrom(registered(space)) as object, { keyOf }) as TableSpace<Value, Input>;
 }

@@ -1,9 +1,10 @@
 /** The description of a queue: its name, and the type of its messages. It needs no connection. */
+import { decodeChecked, encodeChecked } from '../../keys/carried-keys.ts';
 import { Validator, type Schema } from '../../keys/schema.ts';
 import { checkRange, invalid, refuseUnknown } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { sameInAllCopies } from '../../wire/same-class.ts';
-import { decodeValue, encodeValue } from '../../wire/values/values.ts';
+import { decodeValue } from '../../wire/values/values.ts';
 import { checkFields, unknownFieldsOf, type UnknownFieldOptions } from './unknown-fields.ts';
 
 /** Exists only in types. */
@@ -120,7 +121,7 @@ export function checkName(argument: string, value: unknown, bytesMax = nameBytes
 }
 
 export function encodeMessage({ name, validator }: Queue<unknown, unknown>, message: unknown): Uint8Array {
-  const body = validator?.encode([name], message) ?? encodeValue(message);
+  const body = encodeChecked([name], message, validator);
   if (body.length <= messageBytesMax) return body;
   throw new DtpError(
     'value-too-large',
@@ -136,7 +137,7 @@ export function decodeMessage<Message>(
 ): Message {
   const { feature, name, validator } = definition;
   if (validator === undefined) return decodeValue(body) as Message;
-  const output = validator.read([name, id], decodeValue(body));
+  const output = decodeChecked([name, id], body, validator);
   const subject = feature === 'saga' ? `the input of saga ${name} ${id}` : `message ${id} of queue ${name}`;
   checkFields(definition, { validator, subject, stored: body, output });
   return output as Message;

@@ -1,10 +1,11 @@
 /** Executes sagas. Each action or compensation is a job, whose completion stores the progress and enqueues the next one. */
 import { hash } from 'node:crypto';
+import { encodeWithKeys } from '../../keys/carried-keys.ts';
 import type { Key } from '../../keys/keys.ts';
 import { refuseUnknown } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { decodeValue, encodeValue } from '../../wire/values/values.ts';
+import { decodeValue } from '../../wire/values/values.ts';
 import { withPredictedResults } from '../../data/calls/results.ts';
 import { changeStatus, writeIfRoom } from '../status-index.ts';
 import type { Handle } from '../../data/handle.ts';
@@ -173,7 +174,7 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
     uniqueId: state.serial === undefined ? id : `${id}/${state.serial}`,
     idempotencyKey,
     input,
-    results: decodeValue(encodeValue(state.results)) as SagaState['results'],
+    results: decodeValue(encodeWithKeys(state.results)) as SagaState['results'],
     attempt: job.attempt,
     signal: job.signal,
     done,
@@ -224,7 +225,7 @@ function afterAction(state: SagaState, result: unknown): SagaState {
   const name = state.steps[state.step] as string;
   const next = { ...state, step: state.step + 1, results: { ...state.results, [name]: result } };
   try {
-    if (encodeValue(next).length <= stateBytesMax) return next;
+    if (encodeWithKeys(next).length <= stateBytesMax) return next;
     throw new DtpError('value-too-large', `The input and results of a saga may have ${stateBytesMax} bytes together.`);
   } catch (error) {
     // The action has taken effect, so this step is compensated too.

@@ -2,7 +2,7 @@
 import assert from 'node:assert';
 import { invalid, refuseUnknown } from '../../options.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
-import { encodeValue } from '../../wire/values/values.ts';
+import { encodeWithKeys } from '../../keys/carried-keys.ts';
 import { changeStatus } from '../status-index.ts';
 import type { Handle } from '../../data/handle.ts';
 import { clockOf } from '../queue/clock.ts';
@@ -51,7 +51,7 @@ export async function endRun(
     const parent = await parentRows.read(tx);
     const ending =
       result.status === 'completed'
-        ? { value: encodeValue(result.result) }
+        ? { value: encodeWithKeys(result.result) }
         : { error: result.error, ...(leavesEffects(result) && { isUnsettled: true }) };
     // A terminated parent ends before its children, and another run may have its id by now.
     const isAwaited = Object.values(parent?.open ?? {}).some(({ child }) => child?.id === rows.id);

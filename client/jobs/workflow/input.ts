@@ -1,5 +1,6 @@
 /** The argument of a run's function. A schema can add a random default, or change in a deployment, so it is applied only once. */
 import { isDeepStrictEqual } from 'node:util';
+import { decodeChecked } from '../../keys/carried-keys.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import { checkFields } from '../queue/unknown-fields.ts';
 import { tryOr } from '../../wire/try-or.ts';
@@ -33,7 +34,7 @@ export function argumentOf(
   const { input: validator } = definition.schemas;
   if (validator === undefined || rowOf(run) !== undefined)
     return { value: decodeValue(stored), row: rowOf(run) ?? 'input' };
-  const value = validator.read(id, decodeValue(stored));
+  const value = decodeChecked(id, stored, validator);
   checkFields(definition, {
     validator,
     subject: `the input of run ${id} of workflow ${definition.name}`,

@@ -2,6 +2,7 @@
 import assert from 'node:assert';
 import { hash } from 'node:crypto';
 import type { Router } from '../../connection/routing.ts';
+import { encodeChecked } from '../../keys/carried-keys.ts';
 import type { Key, KeyPart } from '../../keys/keys.ts';
 import type { Validator } from '../../keys/schema.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
@@ -261,7 +262,7 @@ export function encodeLimited(what: string, value: unknown, validator?: Validato
   const limit = runLimits.valueBytes;
   const advice = 'Store the data under keys of its own, and pass a reference to them.';
   try {
-    const bytes = validator?.encode(what, value) ?? encodeValue(value);
+    const bytes = encodeChecked(what, value, validator);
     if (bytes.length <= limit) return bytes;
   } catch (error) {
     if (!(error instanceof DtpError && error.code === 'value-too-large')) throw error;

@@ -4,7 +4,7 @@ import { BadFrame } from '../messages/codec.ts';
 import { limits } from '../limits.ts';
 import { nameAt, nameBytesMax } from '../names.ts';
 import { hasSchemaVersionAt, schemaVersionBytes } from './schema-version.ts';
-import { dateMsMax, Extension } from './value-types.ts';
+import { dateMsMax, definitionOf, Extension, KeyMark } from './value-types.ts';
 
 /**
  * The value that these bytes encode. It shares no memory with them. A schema version before it is skipped.
@@ -74,8 +74,8 @@ class Reader {
       case 0xd9: return this.#string(this.#uint8());
       case 0xda: return this.#string(this.#uint16());
       case 0xdb: return this.#string(this.#uint32());
-      case 0xdc: return this.#array(this.#uint16(), depth);
-      case 0xdd: return this.#array(this.#uint32(), depth);
+      case 0xdc: return marked(this.#array(this.#uint16(), depth), 0x10, KeyMark.typed);
+      case 0xdd: return marked(this.#array(this.#uint32(), depth), 0x10000, KeyMark.needsSpace);
       case 0xde: return this.#object(this.#uint16(), depth);
       case 0xdf: return this.#object(this.#uint32(), depth);
       default: throw bad('a byte that begins no value');
@@ -211,6 +211,10 @@ class Reader {
     if (Math.abs(ms) > dateMsMax) throw bad('a date that is out of range');
     return new Date(ms);
   }
+}
+
+function marked(array: unknown[], lengthMin: number, mark: KeyMark): unknown[] {
+  return array.length < lengthMin ? Object.defineProperty(array, definitionOf, { value: mark }) : array;
 }
 
 function mapOf(content: readonly unknown[]): Map<unknown, unknown> {

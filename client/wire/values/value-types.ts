@@ -30,5 +30,20 @@ export const Extension = {
   date: 0xff,
 } as const;
 
+/**
+ * Jobs, sagas and runs store a typed key as an array whose header is wider than its length needs. Any reader of MessagePack takes it for
+ * a plain array, and no other value is written that way.
+ */
+export const KeyMark = {
+  /** The header "array 16", for fewer than 16 parts. */
+  typed: 0xdc,
+  /** The header "array 32". Its rows must not be used without the definition of their space. */
+  needsSpace: 0xdd,
+} as const;
+export type KeyMark = (typeof KeyMark)[keyof typeof KeyMark];
+
+/** Where a typed key has the definition of its space, or its mark if it was decoded. It is the same in all copies of the package. */
+export const definitionOf = Symbol.for('dtp-cluster space');
+
 /** The farthest instants that a Date can be, in ms from 1970. */
 export const dateMsMax = 8.64e15;

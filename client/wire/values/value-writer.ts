@@ -7,7 +7,7 @@ import { writeSchemaVersion, type SchemaVersion } from './schema-version.ts';
 import { besides, changing, containers, describe, hole, keys, pathTo, tooDeep } from './value-path.ts';
 import type { Container } from './value-path.ts';
 import { kindOf } from './value-kinds.ts';
-import { Extension } from './value-types.ts';
+import { Extension, KeyMark } from './value-types.ts';
 
 /** Room for the longest header and a number behind the last check. */
 const slackBytes = 16;
@@ -16,6 +16,9 @@ const slackBytes = 16;
 let scratch = Buffer.alloc(0);
 let view = new DataView(scratch.buffer);
 let at = 0;
+
+type MarkOf = (array: readonly unknown[]) => KeyMark | undefined;
+let markOf: MarkOf | undefined;
 
 /**
  * The bytes of a value.
@@ -28,12 +31,23 @@ export function encodeValue(value: unknown): Uint8Array {
 
 /** As `encodeValue`, with the schema version before it. That saves the copy that `withSchemaVersion` makes. */
 export function encodeVersioned(value: unknown, schemaVersion: SchemaVersion | undefined): Uint8Array {
+  return encode(value, schemaVersion, undefined);
+}
+
+/** As `encodeValue`, with a mark on the arrays that are typed keys. */
+export function encodeMarked(value: unknown, marks: MarkOf): Uint8Array {
+  return encode(value, undefined, marks);
+}
+
+function encode(value: unknown, schemaVersion: SchemaVersion | undefined, marks: MarkOf | undefined): Uint8Array {
   if (scratch.length === 0) {
     scratch = Buffer.allocUnsafeSlow(limits.valueBytesMax + slackBytes);
     view = new DataView(scratch.buffer, scratch.byteOffset, scratch.length);
   }
   // A getter inside the value may encode another one: that goes behind what is written so far.
   const start = at;
+  const outerMarks = markOf;
+  markOf = marks;
   try {
     if (schemaVersion !== undefined) at = writeSchemaVersion(scratch, at, schemaVersion);
     write(value, 0);
@@ -41,6 +55,7 @@ export function encodeVersioned(value: unknown, schemaVersion: SchemaVersion | u
     return Buffer.from(scratch.subarray(start, at));
   } finally {
     at = start;
+    markOf = outerMarks;
   }
 }
 
@@ -106,7 +121,9 @@ function writePlain(object: Record<string, unknown>, depth: number): void {
 function writeArray(array: readonly unknown[], depth: number): void {
   enter('array', depth);
   const { length } = array;
-  writeHeader(length, 0x90, 0x0f, 0xdc);
+  const mark = markOf?.(array);
+  if (mark === undefined) writeHeader(length, 0x90, 0x0f, 0xdc);
+  else writeMark(mark, length);
   for (let i = 0; i < length; i++) {
     keys[depth] = i;
     const element = array[i];
@@ -115,6 +132,13 @@ function writeArray(array: readonly unknown[], depth: number): void {
   }
   // An `index` beside the elements, as a match of a regular expression has it. `values` makes no names of positions, as `keys` does.
   if (Object.values(array).length !== length) refuseProperties(Object.keys(array).slice(length), depth);
+}
+
+function writeMark(mark: KeyMark, length: number): void {
+  if (mark === KeyMark.typed && length <= 0x0f) return writeHeader(length, 0, -1, mark);
+  scratch[at] = KeyMark.needsSpace;
+  view.setUint32(at + 1, length);
+  at += 5;
 }
 
 /** What hangs on an array, a Map, a Set or a Date beside what it holds has no place in its encoding. */

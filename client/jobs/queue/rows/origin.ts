@@ -4,6 +4,7 @@
  */
 import { hash } from 'node:crypto';
 import type { Router } from '../../../connection/routing.ts';
+import { unmarked } from '../../../keys/carried-keys.ts';
 import type { Transaction } from '../../../transaction/transaction.ts';
 import { idOf, isRestoredJob, orderPrefixAt, orderPrefixOf, type Envelope, type QueueKeys, type Seed } from './rows.ts';
 
@@ -130,7 +131,8 @@ export function causeOfJobs(
 export function ownerOf({ id, input }: Start, envelopes: readonly Envelope[]): Envelope | undefined {
   const named = envelopes.find((each) => idOf(each) === id || id?.includes(each.serial));
   if (named !== undefined) return named;
-  const equal = envelopes.filter(({ body }) => Buffer.compare(body, input) === 0);
+  const content = unmarked(input);
+  const equal = envelopes.filter(({ body }) => Buffer.compare(unmarked(body), content) === 0);
   return equal.length === 1 ? equal[0] : undefined;
 }
 
@@ -157,7 +159,7 @@ export function originOf(tx: Transaction, subject: string, start?: Start): Origi
   return { ...origin, identity: digest(origin.identity, use), mayRepeat: found.mayRepeat };
 }
 
-export const contentOf = (encoded: Uint8Array): string => hash('sha256', encoded);
+export const contentOf = (encoded: Uint8Array): string => hash('sha256', unmarked(encoded));
 
 export const subjectOf = ({ feature, name, id, input }: Start): string =>
   `${feature}\0${name}\0${id ?? `\0${contentOf(input)}`}`;

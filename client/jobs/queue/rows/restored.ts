@@ -2,6 +2,7 @@
  * A restore gives all rows new commit versions, and forgets later progress. A message keeps its old version in its `Envelope`, so that a
  * relay can still order it. Schedules, runs and sagas are marked as restored, because they may already have gone further.
  */
+import { encodeWithKeys } from '../../../keys/carried-keys.ts';
 import { featureOf } from '../../../keys/feature-keys.ts';
 import { decodeKey } from '../../../keys/keys.ts';
 import type { Key, Value, Version } from '../../../wire/messages/transaction.ts';
@@ -76,7 +77,7 @@ function progressToRestore(value: Uint8Array): Uint8Array {
   const row = decodeValue(value) as Record<string, unknown>;
   const goesForward =
     ('turn' in row || 'job' in row) && (row['endMs'] ?? row['isCompensating'] ?? row['cause']) === undefined;
-  return goesForward ? encodeValue({ ...row, wasRestored: true }) : value;
+  return goesForward ? encodeWithKeys({ ...row, wasRestored: true }) : value;
 }
 
 function scheduleToRestore(value: Uint8Array): Uint8Array {

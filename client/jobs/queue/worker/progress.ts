@@ -1,6 +1,6 @@
 /** Stores the progress of one attempt. It has a row of its own, because a write of the message would end the claim. */
 import { DtpError } from '../../../wire/errors.ts';
-import { encodeValue } from '../../../wire/values/values.ts';
+import { encodeWithKeys } from '../../../keys/carried-keys.ts';
 import type { Claim } from './claims.ts';
 import type { Consumer } from './consumer.ts';
 import { idOf } from '../rows/rows.ts';
@@ -22,7 +22,7 @@ export class Progress {
   }
 
   set(value: unknown): Promise<void> {
-    const encoded = encodeValue(value);
+    const encoded = encodeWithKeys(value);
     if (encoded.length <= bytesMax) return this.#write(encoded);
     const message = `The progress of a job has ${encoded.length} bytes; the limit is ${bytesMax}.`;
     throw new DtpError('value-too-large', message, { limit: bytesMax });
