@@ -30,6 +30,13 @@ export const lacksWorker = ({ workers, paused, oldestAgeMs, schedules }: QueueSt
 export function notesOn({ warnings, blockedBy, heldBack }: QueueStatus): string[] {
   const holds = heldBack
     .filter(({ jobs }) => jobs > 0)
-    .map(({ id, orderBy, jobs }) => `Dead letter ${id} holds back ${plural(jobs, 'job')} of the ordering key ${orderBy}. Retry or drop it.`);
-  return [...warnings, ...holds, ...(blockedBy === null ? [] : [`Message ${blockedBy.id} blocks the relay: ${blockedBy.error}`])];
+    .map(
+      ({ id, orderBy, jobs }) =>
+        `Dead letter ${id} holds back ${plural(jobs, 'job')} of the ordering key ${orderBy}. Retry or drop it.`,
+    );
+  return [
+    ...warnings,
+    ...holds,
+    ...(blockedBy === null ? [] : [`Message ${blockedBy.id} blocks the relay: ${blockedBy.error}`]),
+  ];
 }

@@ -130,11 +130,7 @@ export function encodeMessage({ name, validator }: Queue<unknown, unknown>, mess
   );
 }
 
-export function decodeMessage<Message>(
-  definition: Queue<Message, unknown>,
-  id: string,
-  body: Uint8Array,
-): Message {
+export function decodeMessage<Message>(definition: Queue<Message, unknown>, id: string, body: Uint8Array): Message {
   const { feature, name, validator } = definition;
   if (validator === undefined) return decodeValue(body) as Message;
   const output = decodeChecked([name, id], body, validator);

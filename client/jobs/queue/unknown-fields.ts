@@ -33,7 +33,9 @@ export function unknownFieldsOf({ unknownFields }: UnknownFieldOptions): Unknown
 export function checkFields(definition: UnknownFieldOptions, { validator, subject, stored, output }: Reading): void {
   if (definition.unknownFields === 'drop') return;
   // Decoded again, because a schema may change its argument.
-  const paths = droppedFields(decodeValue(stored), output).filter((path) => !declaresField(validator.declared.shape, path));
+  const paths = droppedFields(decodeValue(stored), output).filter(
+    (path) => !declaresField(validator.declared.shape, path),
+  );
   if (paths.length === 0) return;
   const names = [...new Map(paths.map((path) => [path.at(-1), path])).values()].map(pathText);
   const fields = `field${names.length > 1 ? 's' : ''} ${shortened(names.join(', '), 200)}`;

@@ -87,8 +87,8 @@ const wasTried = ({ dueAt, wasDeferred, wasInterrupted, lostLeases }: Envelope):
   (dueAt ?? wasDeferred ?? wasInterrupted ?? lostLeases) !== undefined;
 
 /** A `PermanentError` proves only that its own attempt has had no effect. */
-const isRefused = ({ kind, envelope }: Failure): boolean =>
-  kind === 'final' && envelope.errors?.length === 1 && !wasTried(envelope);
+const isRefused = ({ kind, envelope, isOfData }: Failure): boolean =>
+  kind === 'final' && isOfData !== true && envelope.errors?.length === 1 && !wasTried(envelope);
 
 /** The state from which the saga compensates if its current action has no result. */
 function givenUp(step: SagaStep<unknown>, state: SagaState, mayHaveEffect: boolean): SagaState {

@@ -58,11 +58,11 @@ it('compensates a saga at the first refusal', () =>
     const calls = [];
     const order = saga('order', [
       { name: 'charge', action() {}, compensate: () => calls.push('refund') },
-      { name: 'take', action: ({ done }) => (calls.push('take'), done((tx) => tx.add(stock(1), -1))) },
+      { name: 'take', action: ({ done }) => (calls.push('take'), done((tx) => tx.add(stock(1), -1))), compensate() {} },
     ]);
     db.runSaga(order, quiet);
     const id = await db.transaction((tx) => tx.startSaga(order, null));
-    expect(await db.sagaResult(order, id)).toMatchObject({ status: 'compensated', failedStep: 'take' });
+    expect(await db.sagaResult(order, id)).toMatchObject({ status: 'compensated', failedStep: 'take', possibleUndos: ['take'] });
     expect(calls).toEqual(['take', 'refund']);
   }));
 

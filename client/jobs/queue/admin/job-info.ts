@@ -55,7 +55,8 @@ interface View {
 
 async function causeOfWait({ db, keys, control }: View, { address, value }: Located): Promise<JobInfo['waitsFor']> {
   if (!isPlace(address)) {
-    const isHeld = control.settings.hasHolds === true && (await db.get(keys.held(value.orderBy as string))) !== undefined;
+    const isHeld =
+      control.settings.hasHolds === true && (await db.get(keys.held(value.orderBy as string))) !== undefined;
     return isHeld ? 'dead-letter' : 'ordering-key';
   }
   for (const branch of value.heldBy ?? []) if ((await db.get(keys.hold(branch))) !== undefined) return 'transaction';

@@ -9,7 +9,17 @@ import { isOldSerial } from '../rows/ids.ts';
 import type { LimitedHandle } from '../limited.ts';
 import type { Located } from '../rows/locate.ts';
 import { gapIdPrefix, kindOf, lanesOf, positionAt, timeOf } from '../rows/rows.ts';
-import type { Blockage, Chain, Envelope, HeldKey, LaneName, Place, QueueKeys, QueueLimit, Settings } from '../rows/rows.ts';
+import type {
+  Blockage,
+  Chain,
+  Envelope,
+  HeldKey,
+  LaneName,
+  Place,
+  QueueKeys,
+  QueueLimit,
+  Settings,
+} from '../rows/rows.ts';
 import { presentOf, readHeads, withHistory } from '../rows/scan.ts';
 import type { StoredSchedule } from '../producer/schedules.ts';
 
@@ -160,11 +170,17 @@ export function readStatus(db: LimitedHandle<unknown>, keys: QueueKeys, countUpT
 
 const heldKeysMax = 100;
 
-async function heldBackAt(db: Handle<unknown>, keys: QueueKeys, at: number, hasGaps: boolean): Promise<QueueStatus['heldBack']> {
+async function heldBackAt(
+  db: Handle<unknown>,
+  keys: QueueKeys,
+  at: number,
+  hasGaps: boolean,
+): Promise<QueueStatus['heldBack']> {
   const jobsBehind = async (orderBy: string): Promise<number> => {
     const [chain] = await db.list<Chain>(keys.chain(orderBy), { at }).toArray();
     let jobs = chain === undefined ? 0 : chain.value.end - chain.value.first - 1;
-    if (hasGaps) for await (const { value } of db.list<Envelope>(keys.chained(orderBy), { at })) if (value.isGap) jobs--;
+    if (hasGaps)
+      for await (const { value } of db.list<Envelope>(keys.chained(orderBy), { at })) if (value.isGap) jobs--;
     return jobs;
   };
   const rows = await db.list<HeldKey>(keys.held(), { at, limit: heldKeysMax }).toArray();

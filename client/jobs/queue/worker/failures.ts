@@ -30,6 +30,8 @@ export interface Failure {
   /** Already counts this failure. */
   readonly envelope: Envelope;
   readonly error: AttemptError;
+  /** The data has refused a write of a saga's step, which may have had other effects before. */
+  readonly isOfData?: boolean;
   /**
    * `counted`: it counts towards `maxAttempts`. `final`: the error is permanent, or the job has crashed its process too often.
    * `postponed`: the job is not at fault. `lost`: its lease ended.
@@ -109,7 +111,8 @@ export class Failures {
           ...(fault.kind !== 'other' && { outages: outages + 1 }),
           ...(isInterrupted && interruptionBy(claim.lease)),
         };
-    const isFinal = isA(thrown, PermanentError) || (keys.feature === 'saga' && errorKindOf(thrown) === 'refusal');
+    const isOfData = keys.feature === 'saga' && errorKindOf(thrown) === 'refusal';
+    const isFinal = isOfData || isA(thrown, PermanentError);
     const kind = !isAtFault ? 'postponed' : isFinal ? 'final' : 'counted';
     return db.transaction(async (tx) => {
       const entry = await tx.entry<Envelope>(key);
@@ -125,7 +128,7 @@ export class Failures {
         );
       if (claim.envelope.isGap === true) return this.#retry(tx, claim, claim.envelope, 0);
       const failure = this.#failure({ ...claim.envelope, ...counts, lastFailure: fault.lastFailure }, thrown, kind);
-      if (await this.#gaveUp(tx, claim, failure)) return;
+      if (await this.#gaveUp(tx, claim, { ...failure, isOfData })) return;
       if (!isAtFault) tx.set(keys.stuck(claim.envelope.serial), true, { expireInMs: stuckMarkerMs });
       const { backoffMs, backoffMaxMs } = this.#settings;
       const delayMs = doubledMs(
