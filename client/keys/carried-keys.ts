@@ -35,7 +35,8 @@ export function decodeChecked(name: Key, bytes: Uint8Array, validator: Validator
 export const unmarked = (bytes: Uint8Array): Uint8Array =>
   mayHaveMarks(bytes) ? encodeValue(decodeValue(bytes)) : bytes;
 
-const mayHaveMarks = (bytes: Uint8Array): boolean => bytes.includes(KeyMark.typed) || bytes.includes(KeyMark.needsSpace);
+const mayHaveMarks = (bytes: Uint8Array): boolean =>
+  bytes.includes(KeyMark.typed) || bytes.includes(KeyMark.needsSpace);
 
 /** A schema copies the arrays that it checks. This puts back each typed key of its input that it has not changed. */
 function withKeysOf(input: unknown, output: unknown): unknown {

@@ -24,12 +24,7 @@ export const readInput = (db: Reader, rows: RunRows, run: Run): Promise<Uint8Arr
   db.get<Uint8Array | undefined>(rows.input(run, rowOf(run)));
 
 /** `stored` is the result of `readInput`. Throws if the schema refuses it. */
-export function argumentOf(
-  definition: Workflow,
-  { id }: RunRows,
-  run: Run,
-  stored: Uint8Array | undefined,
-): Argument {
+export function argumentOf(definition: Workflow, { id }: RunRows, run: Run, stored: Uint8Array | undefined): Argument {
   if (stored === undefined) throw missingRows();
   const { input: validator } = definition.schemas;
   if (validator === undefined || rowOf(run) !== undefined)

@@ -36,14 +36,16 @@ describe('a failing job', () => {
       expect(await db.queues.status(jobs)).toMatchObject({ depth: 0, deadLetters: 0 });
     }));
 
-  it('lets the next message of its key run once it is a dead letter', () =>
+  it('lets the next message of its key run once its dead letter is dropped', () =>
     scenario(async ({ db, sleep }) => {
       const seen = [];
       db.work(jobs, ({ message }) => (message === 1 ? Promise.reject(Object.create(null)) : seen.push(message)), {
         maxAttempts: 1,
         ...quiet,
       });
-      await db.transaction((tx) => [1, 2].map((message) => tx.enqueue(jobs, message, { orderBy: 7 })));
+      const [id] = await db.transaction((tx) => [1, 2].map((message) => tx.enqueue(jobs, message, { orderBy: 7 })));
+      await sleep(1_000);
+      expect([seen.length, await db.queues.drop(jobs, id)]).toEqual([0, true]);
       await sleep(1_000);
       expect(seen).toEqual([2]);
     }));

@@ -62,7 +62,11 @@ it('compensates a saga at the first refusal', () =>
     ]);
     db.runSaga(order, quiet);
     const id = await db.transaction((tx) => tx.startSaga(order, null));
-    expect(await db.sagaResult(order, id)).toMatchObject({ status: 'compensated', failedStep: 'take', possibleUndos: ['take'] });
+    expect(await db.sagaResult(order, id)).toMatchObject({
+      status: 'compensated',
+      failedStep: 'take',
+      possibleUndos: ['take'],
+    });
     expect(calls).toEqual(['take', 'refund']);
   }));
 

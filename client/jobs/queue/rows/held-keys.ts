@@ -38,7 +38,8 @@ export async function releaseKey(
   tx.delete(keys.held(orderBy));
   if (relay !== undefined) tx.set(keys.control('reordered'), true);
   if (retried === undefined) await advanceChain(tx, router, keys, orderBy);
-  else putInLane(tx, router, keys, retried);
+  // A relay sorts by commit, and the key's other messages are older than this one.
+  else putInLane(tx, router, keys, relay === undefined ? retried : { ...retried, committed: 0 });
   return true;
 }
 

@@ -44,8 +44,7 @@ export function verdictOn(
   if (isA(error, PermanentError)) return verdict(undefined);
   if (metHeldKey(error)) return verdict('outage');
   const note = noteOn(error);
-  if (note === undefined)
-    return verdict(errorKindOf(error) === 'outage' && !isRefusal(error) ? 'outage' : undefined);
+  if (note === undefined) return verdict(errorKindOf(error) === 'outage' && !isRefusal(error) ? 'outage' : undefined);
   // A commit with an unknown outcome may have succeeded.
   if (note.trouble === 'outage' || codeOf(error) === 'outcome-unknown') return verdict('outage');
   if (note.trouble === 'timeout' && keys.feature === 'queue') return verdict(undefined);
