@@ -129,12 +129,12 @@ it('space.from gives a plain key its schema and indexes back', async () => {
   });
 });
 
-it('a key that has travelled in a message is refused until it has its space again', async () => {
+it('a plain key from a message is refused until it has its space again', async () => {
   await simulate({ nodes: 1 }, async ({ db, cluster }) => {
     const user = space('user', { by: { city: (row) => row.city } });
     const moves = queue('moves');
     await db.set(user(1), { city: 'Oslo' });
-    await db.enqueue(moves, user(1));
+    await db.enqueue(moves, [...user(1)]);
     const other = await cluster.connect();
     let refusal;
     const worker = other.work(moves, async (job) => {
