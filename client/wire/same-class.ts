@@ -15,3 +15,9 @@ export function sameInAllCopies(type: new (...args: never[]) => object, name: st
     },
   });
 }
+
+/** A map that all copies of the package in a process share. It is only for declarations, so that simulations still replay. */
+export function mapOfAllCopies<K, V>(name: string): Map<K, V> {
+  const shared = globalThis as Record<symbol, Map<K, V> | undefined>;
+  return (shared[Symbol.for(`dtp-cluster ${name}`)] ??= new Map<K, V>());
+}

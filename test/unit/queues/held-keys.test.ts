@@ -50,7 +50,8 @@ it.each([
 it('keeps its key through cancellations and a purge, and a skipped job takes none', () =>
   withDeadLetter(async ({ db, add, applied, worker }) => {
     const held = async () => (await db.queues.status(moves)).heldBack.map(({ id, jobs }) => [id, jobs]);
-    await db.queues.skip(moves, 'b');
+    const { queues } = db;
+    await queues.skip(moves, 'b');
     expect(await held()).toEqual([['a', 1]]);
     await db.queues.purge(moves);
     expect(await held()).toEqual([['a', 0]]);

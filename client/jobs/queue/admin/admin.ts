@@ -128,7 +128,7 @@ export class Queues {
     return envelope && deadLetterOf(envelope);
   }
 
-  /** Enqueues a dead letter again, with its id and a fresh count of attempts, before the jobs that it holds back. Resolves to whether it existed. */
+  /** Enqueues a dead letter again, with its id and fresh attempts, before the jobs that it holds back. Resolves to whether it existed. */
   async retry(queue: QueueName | string, id: string, options?: TransactionOptions): Promise<boolean> {
     return this.#takeDeadLetter(keysOf(queue), id, 'retry', options);
   }
