@@ -102,8 +102,8 @@ export const jobEdits: MakeWorkload = (random, _nowMs, chronicle) => {
       if (ids.length > 0 && chance.chance(0.3))
         return cancel(client, (chance.chance(0.6) ? running.pop() : undefined) ?? chance.pick(ids.slice(-8)));
       const last = ids.at(-1 - chance.below(8));
-      if (last !== undefined && chance.chance(0.3))
-        await perform(client, `drop ${last[0]}`, (terms) => db.queues.drop(jobs, last[1], terms));
+      if (last !== undefined && chance.chance(0.15))
+        return void (await perform(client, `drop ${last[0]}`, (terms) => db.queues.drop(jobs, last[1], terms)));
       const options = {
         orderBy: chance.pick([undefined, undefined, 'a', 'b']),
         priority: chance.pick([0, 0, 1]),
