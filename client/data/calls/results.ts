@@ -172,7 +172,7 @@ function adding<N>(delta: number | bigint, bounds: Bounds<number | bigint> & Exp
         if (unbounded === undefined) throw wrongOperand(key, found);
         throw boundCrossed(key, found, unbounded < (bounds.min ?? -Infinity) ? 'min' : 'max');
       }
-      spaceOf(key)?.validator?.checkResult(key, sum);
+      spaceOf(key)?.validator?.checkResult(key, sum, stored?.value);
       const value = valueAfter(before, change);
       return {
         change: { value, expiry: 'given' },
