@@ -28,18 +28,14 @@ export const receipts = queue<FollowUp>('receipts');
 export const fulfilmentName = 'fulfilment';
 
 export const fulfilment = (onShipped: (order: FollowUp) => void) =>
-  workflow(
-    fulfilmentName,
-    async (wf, order: FollowUp) => {
-      const { call } = order;
-      await wf.transaction('reserve', apply('reserved', call), { undo: apply('released', call) });
-      if (await wf.step('charge', () => isDeclined(call))) throw new PermanentError('declined');
-      await wf.sleep('pack', 200);
-      await wf.transaction('ship', apply('shipped', call));
-      await wf.step('notify', () => onShipped(order));
-    },
-    { cancellation: 'lasting' },
-  );
+  workflow(fulfilmentName, async (wf, order: FollowUp) => {
+    const { call } = order;
+    await wf.transaction('reserve', apply('reserved', call), { undo: apply('released', call) });
+    if (await wf.step('charge', () => isDeclined(call))) throw new PermanentError('declined');
+    await wf.sleep('pack', 200);
+    await wf.transaction('ship', apply('shipped', call));
+    await wf.step('notify', () => onShipped(order));
+  });
 
 export function followUp(tx: Transaction, kind: 'newOrder' | 'payment', call: number): void {
   tx.set(rowOf(call), effects.committed);

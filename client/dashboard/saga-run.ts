@@ -1,7 +1,7 @@
 /** One run of a saga, in the form of a workflow's run. A saga does not store the times of its steps. */
 import { commandWith } from '../diagnosis/problem.ts';
 import type { Database, SagaResult } from '../index.ts';
-import { abortOf, entryOf, isStuck, resultKey, stateKey, type SagaState } from '../jobs/saga/state.ts';
+import { abortOf, entryOf, isStuck, resultKey, stateKey, unfenced, type SagaState } from '../jobs/saga/state.ts';
 import { escapeControls } from '../text/escape-controls.ts';
 import { decodeValue } from '../wire/values/values.ts';
 import type { RunStepView, RunTimeline } from './model.ts';
@@ -19,7 +19,7 @@ const completedStep = (name: string, result: unknown): RunStepView =>
   stepView(name, 'completed', result === undefined ? '' : valueLine(result));
 
 export async function readSagaRun(db: Database, name: string, id: string): Promise<RunTimeline | null> {
-  const [state, result] = (await db.getMany([stateKey(name, id), resultKey(name, id)])) as [SagaState?, SagaResult?];
+  const [stored, result] = (await db.getMany([stateKey(name, id), resultKey(name, id)])) as [SagaState?, SagaResult?];
   const common = {
     workflow: name,
     id,
@@ -40,7 +40,8 @@ export async function readSagaRun(db: Database, name: string, id: string): Promi
     const steps = [stepView(result.failedStep, 'failed', result.error)];
     return { ...common, status: result.status, note: escapeControls(doubtsOf(result)), command, steps };
   }
-  if (state === undefined) return null;
+  if (stored === undefined) return null;
+  const state = unfenced(stored);
   const cause = state.cause ?? abortOf(state);
   const job = await db.queues.job({ feature: 'saga', name }, state.job);
   const steps = state.steps.map((step, position): RunStepView => {

@@ -65,7 +65,10 @@ it.each([
     expect(await db.status()).toMatchObject(cluster.nodes.map(() => ({ version: oldVersion })));
     const transfers = await Load.begin({ present: db, old: oldDb }, ['dtp'], 50);
     const stopOldStream = await startStream(cluster, commandOf(release));
-    const orders = new Orders({ old: { library: former, db: oldDb }, present: { library: present, db } });
+    const orders = new Orders({
+      old: { library: former, db: oldDb, claimsNewerRuns: commit === fourthRelease },
+      present: { library: present, db },
+    });
     onTestFinished(() => orders.stop());
 
     const stages = [];

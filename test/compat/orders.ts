@@ -7,6 +7,8 @@ import { eventually } from '../cluster/harness.ts';
 export interface Side {
   readonly library: typeof present;
   readonly db: present.Database;
+  /** A worker of 0.4.0 claims a run that it cannot continue, reports that, and returns it. */
+  readonly claimsNewerRuns?: boolean;
 }
 
 const pauseMs = 250;
@@ -81,7 +83,7 @@ export class Orders {
     return () => void this.#activity.set(what, this.#activity.get(what)! + 1);
   }
 
-  async #run(name: string, { library, db }: Side): Promise<void> {
+  async #run(name: string, { library, db, claimsNewerRuns }: Side): Promise<void> {
     const onOrder = this.#counter(`${name} places an order`);
     const onJob = this.#counter(`${name} completes a job`);
     const onStep = this.#counter(`${name} executes a step`);
@@ -96,7 +98,11 @@ export class Orders {
       if (isDeclined(order)) throw new library.PermanentError('declined');
       await wf.transaction('ship', count('shipped', order));
     });
-    const options = { concurrency: 4, onError: (cause: unknown) => void this.errors.push({ worker: name, cause }) };
+    const onError = (cause: unknown): void => {
+      if (!claimsNewerRuns || !String(cause).includes('Start a newer worker'))
+        this.errors.push({ worker: name, cause });
+    };
+    const options = { concurrency: 4, onError };
     const mail = async (job: present.Job<number>) => {
       await sleep(pauseMs);
       await job.done(count('mailed', job.message)).then(onJob);

@@ -1,4 +1,4 @@
-/** Runs pass between workers of 0.4.0 and of the current package, as they do during a deployment. */
+/** The runs that 0.4.0 has begun pass between workers of 0.4.0 and of the current package, as they do during a deployment. */
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import * as current from '../../client/index.ts';
 import { eventually, useClusters } from '../cluster/harness.ts';
@@ -39,7 +39,7 @@ afterAll(() => Promise.all(Object.values(handles).map((db) => db.close())));
 it.each([
   ['old', 'old', 'new'],
   ['new', 'old', 'new'],
-  ['old', 'new', 'old'],
+  ['old', 'new', 'new'],
 ])(
   'finishes and undoes an interrupted step with its key (start: %s, workers: %s and %s)',
   async (starter, first, second) => {
@@ -80,15 +80,15 @@ it('wakes a run for workers of either version, and names the steps of 0.4.0 when
     for (let i = 0; ; i++) await wf.step(`step ${i}`, () => i, { undo() {} }).then(() => wf.receive('next'));
   };
   await start('new', 'relay');
-  for (const side of ['new', 'old', 'new']) {
+  for (const side of ['old', 'new', 'old']) {
     const worker = work(side, 'relay', fn);
     await reaches('relay', 'waiting');
     await worker.stop();
     await handles.new.transaction((tx) => tx.signal('relay', 'r', 'next', null));
   }
   expect(await handles.new.workflows.terminate('relay', 'r')).toMatchObject({
-    owedUndos: ['step 2', 'step 0'],
-    possibleUndos: ['step 1'],
+    owedUndos: ['step 1'],
+    possibleUndos: ['step 2', 'step 0'],
   });
   expect(await handles.old.workflowResult('relay', 'r')).toMatchObject({ status: 'terminated' });
 });
@@ -100,8 +100,10 @@ it('keeps a worker of 0.4.0 from continuing after a lasting cancellation', async
     await wf.step('charge', () => (isCharged = true));
   };
   await start('new', 'lasting');
-  const first = work('new', 'lasting', fn, { cancellation: 'lasting' });
+  const beginner = work('old', 'lasting', fn);
   await reaches('lasting', 'waiting');
+  await beginner.stop();
+  const first = work('new', 'lasting', fn, { cancellation: 'lasting' });
   await cancel('old', 'lasting');
   await first.idle().then(() => first.stop());
   await handles.old.transaction((tx) => tx.signal('lasting', 'r', 'clean', null));

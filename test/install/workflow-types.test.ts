@@ -18,6 +18,8 @@ const plain = workflow('plain', async (wf, n: number) => {
   await wf.step('s', (step) => step.id, { undo: (step, text) => text?.length, undoOnFailure: sure });
   await wf.transaction('t', async () => 'text', { undo: (tx, text) => text.length });
   const time: number = await wf.cleanup(() => wf.now());
+  const pair: [number, string] = await wf.all([() => wf.now(), async () => 'text']);
+  const list: number[] = await wf.all([1, 2].map((each) => () => wf.step('s', () => each)));
   return wf.step('s', async () => 'text', { undo: (step, text) => text.length });
 });
 const declared = workflow('declared', async (wf: WorkflowContext<{ a: number; b: string }>, n: number) => {

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import type { Database, ListedSaga, UnfinishedSaga } from '../../index.ts';
 import { checkName } from '../../jobs/queue/queue.ts';
-import { resultKey, sagaStatuses, stateKey, type SagaResult, type SagaState } from '../../jobs/saga/state.ts';
+import { resultKey, sagaStatuses, stateKey, unfenced, type SagaResult, type SagaState } from '../../jobs/saga/state.ts';
 import { withConnectionOptions, withDatabase } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { escapeControls } from '../../text/escape-controls.ts';
@@ -64,7 +64,7 @@ async function operate(
   const key = stateKey(checkName('saga', name), checkName('id', id));
   const state = await db.get<SagaState | undefined>(key);
   if (state === undefined) return print(false, 'was not found. It may have finished.');
-  const { steps, step, cause, aborted, job } = state;
+  const { steps, step, cause, aborted, job } = unfenced(state);
   const current = `the ${cause === undefined ? 'action' : 'compensation'} of step ${steps[step]}`;
   if (action === 'abort' && (cause ?? aborted) !== undefined) return print(false, 'already compensates.');
   await confirm(terminal, options, [

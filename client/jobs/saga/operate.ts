@@ -13,7 +13,16 @@ import { Locator } from '../queue/rows/locate.ts';
 import { putInLane } from '../queue/rows/place.ts';
 import { beside } from '../queue/rows/settings.ts';
 import { checkName } from '../queue/queue.ts';
-import { checkSaga, queueOf, sagaKeys, stateKey, writeState, type SagaOutline, type SagaState } from './state.ts';
+import {
+  checkSaga,
+  queueOf,
+  sagaKeys,
+  stateKey,
+  unfenced,
+  writeState,
+  type SagaOutline,
+  type SagaState,
+} from './state.ts';
 
 export interface AbortSagaOptions {
   /** Becomes the `error` of the saga's result. */
@@ -38,7 +47,7 @@ function edit(
   const apply = async (within: Transaction): Promise<boolean> => {
     const state = await within.get<SagaState | undefined>(key);
     if (state === undefined) return false;
-    const changed = await change(within, name, state);
+    const changed = await change(within, name, unfenced(state));
     if (changed === undefined) return false;
     const leases = await beside(within, (options) =>
       db.list(sagaKeys(name).control('lease'), { ...options, keysOnly: true }).toArray(),

@@ -6,7 +6,7 @@ import type { Handle } from '../../data/handle.ts';
 import { limited } from '../queue/limited.ts';
 import { checkName } from '../queue/queue.ts';
 import { namesOf } from '../queue/rows/rows.ts';
-import { abortOf, entryOf, possibleUndosField, resultKey, sagaKeys, stateKey } from './state.ts';
+import { abortOf, entryOf, possibleUndosField, resultKey, sagaKeys, stateKey, unfenced } from './state.ts';
 import type { SagaOutline, SagaResult, SagaState } from './state.ts';
 
 export type SagaResultOptions = ResultOptions;
@@ -62,7 +62,8 @@ export async function* unfinishedSagas(
   }
 }
 
-export function unfinishedSagaOf(saga: string, id: string, state: SagaState): UnfinishedSaga {
+export function unfinishedSagaOf(saga: string, id: string, stored: SagaState): UnfinishedSaga {
+  const state = unfenced(stored);
   const { startedAt, failures, lastError, cause = abortOf(state) ?? null } = state;
   const { status } = entryOf(state);
   const step = state.steps[state.step] as string;

@@ -30,12 +30,14 @@ import {
   abortOf,
   checkSaga,
   entryOf,
+  fenced,
   possibleUndosField,
   queueOf,
   resultKey,
   sagaKeys,
   stateKey,
   timesKey,
+  unfenced,
   writeState,
   type SagaResult,
   type SagaState,
@@ -69,7 +71,7 @@ export function runSaga(db: Handle<Transaction>, saga: AnySaga, options: SchemaW
     queueOf(saga.name),
     (job, run) => runStep(saga, job, run, unstored),
     settings,
-    policyOf(db, saga),
+    policyOf(db, saga, options),
     { invalidMessages },
   );
 }
@@ -98,6 +100,13 @@ function givenUp(step: SagaStep<unknown>, state: SagaState, mayHaveEffect: boole
   return { ...state, step: state.step - 1, ...(isNamed && { possibleUndos: [step.name] }) };
 }
 
+/** The first worker that executes a saga fixes its rules, with its first commit. */
+function loaded(stored: SagaState): SagaState {
+  const state = unfenced(stored);
+  const hasBegun = state.step > 0 || state.lastError !== null || state.cause !== undefined;
+  return hasBegun ? state : { ...state, isStrict: true };
+}
+
 function currentStep(saga: AnySaga, { steps, step }: SagaState): SagaStep<unknown> | undefined {
   return saga.steps.find(({ name }) => name === steps[step]);
 }
@@ -110,9 +119,10 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   run.forRetry.wasDeferred = true;
   run.postponeOnError();
   const key = stateKey(saga.name, sagaId);
-  const { value: state, version = 0 } = (await run.consumer.db.entry<SagaState>(key)) ?? {};
+  const { value: stored, version = 0 } = (await run.consumer.db.entry<SagaState>(key)) ?? {};
   // A worker that lost its claim during a pause must not run a later step.
-  if (state?.job !== job.id) return;
+  if (stored?.job !== job.id) return;
+  const state = loaded(stored);
   const { envelope } = run.claim;
   const name = state.steps[state.step] as string;
   const id = `${saga.name}/${sagaId}/${name}`;
@@ -133,7 +143,7 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
       setOrigin(tx, origin, marksOf(state));
       const result = await fn(tx);
       await applyEdits(tx);
-      const before = (await tx.get<SagaState | undefined>(key)) ?? state;
+      const before = unfenced((await tx.get<SagaState | undefined>(key)) ?? state);
       const cause = isAction ? abortOf(before) : undefined;
       const next = isAction
         ? afterAction(state, await withPredictedResults(tx, result))
@@ -218,7 +228,10 @@ function idempotencyKeyOf(id: string, { serial, cause }: SagaState): string {
 async function keepResult(tx: Transaction, saga: AnySaga, job: Job<string>, result: unknown): Promise<void> {
   const before = await tx.get<SagaState | undefined>(stateKey(saga.name, job.message));
   if (before?.job === job.id)
-    writeState(tx, saga.name, job.message, { before, after: { ...afterAction(before, result), step: before.step } });
+    writeState(tx, saga.name, job.message, {
+      before,
+      after: { ...afterAction(loaded(before), result), step: before.step },
+    });
 }
 
 function afterAction(state: SagaState, result: unknown): SagaState {
@@ -265,29 +278,41 @@ function store(tx: Transaction, { db, saga, id, before }: Current, state: SagaSt
   });
 }
 
-/** An action that has run out of attempts starts the compensation. A compensation is retried forever. */
-function policyOf(db: Handle, saga: AnySaga): FailurePolicy {
+/** Whether the current action can be compensated only once it has returned. An abort asks for the end of its retries. */
+const needsResult = (step: SagaStep<unknown>, { isStrict, cause, aborted }: SagaState): boolean =>
+  isStrict === true &&
+  (cause ?? aborted) === undefined &&
+  step.compensate !== undefined &&
+  step.compensateOnFailure !== true;
+
+/** An action that has run out of attempts starts the compensation, unless that needs its outcome. A compensation is retried forever. */
+function policyOf(db: Handle, saga: AnySaga, chosen: SchemaWorkOptions): FailurePolicy {
   return async (tx, failure, settings) => {
     const { envelope, error, kind } = failure;
     const id = decodeValue(envelope.body) as string;
-    const state = await tx.get<SagaState | undefined>(stateKey(saga.name, id));
-    if (state === undefined) return 'drop';
+    const stored = await tx.get<SagaState | undefined>(stateKey(saga.name, id));
+    if (stored === undefined) return 'drop';
+    const state = loaded(stored);
     const step = currentStep(saga, state);
     const maxAttempts = step?.maxAttempts ?? settings.maxAttempts;
     const mustCompensate =
       isExhausted(failure, state.aborted === undefined ? maxAttempts : 1) &&
       !Object.hasOwn(state.results, state.steps[state.step] as string);
-    if (state.cause === undefined && step !== undefined && mustCompensate) {
+    const mustReturn =
+      step !== undefined &&
+      needsResult(step, state) &&
+      (step.maxAttempts ?? chosen.maxAttempts ?? Infinity) === Infinity;
+    const isFinal = kind === 'final' && (failure.isCrash !== true || chosen.maxLostLeases !== undefined);
+    if (state.cause === undefined && step !== undefined && mustCompensate && (isFinal || !mustReturn)) {
       const cause = abortOf(state) ?? { failedStep: step.name, error: error.message };
       store(tx, { db, saga, id, before: state }, givenUp(step, { ...state, cause }, !isRefused(failure)));
       return 'drop';
     }
     const failures = attemptsOf({ ...envelope, outages: 0 }) + (envelope.postponements ?? 0);
-    const unlimitedJob = kind === 'postponed' || maxAttempts === Infinity ? state.job : undefined;
-    writeState(tx, saga.name, id, {
-      before: state,
-      after: { ...state, failures, lastError: error.message, unlimitedJob },
-    });
+    const isUnlimited =
+      kind === 'postponed' || maxAttempts === Infinity || (mustReturn && (mustCompensate || failures >= maxAttempts));
+    const after = { ...state, failures, lastError: error.message, unlimitedJob: isUnlimited ? state.job : undefined };
+    writeState(tx, saga.name, id, { before: state, after: mustReturn ? fenced(after) : after });
     return 'retry';
   };
 }

@@ -34,7 +34,10 @@ export interface SagaStep<Input> {
   action(step: StepContext<Input>): unknown;
   /** Undoes the action. It is retried until it succeeds. */
   compensate?(step: StepContext<Input>): unknown;
-  /** The saga compensates after this many failures of the action. By default the worker's `maxAttempts`. */
+  /**
+   * The saga compensates after this many failures of the action. By default the worker's `maxAttempts`. If that is not set either, an
+   * action with a compensation has no limit, unless it has `compensateOnFailure`.
+   */
   readonly maxAttempts?: number | undefined;
   /** Also compensate this step if its own action fails. For calls that may have taken effect although they failed. */
   readonly compensateOnFailure?: boolean | undefined;

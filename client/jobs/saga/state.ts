@@ -45,6 +45,8 @@ export interface SagaState {
   /** Of the current action or compensation. */
   readonly failures: number;
   readonly lastError: string | null;
+  /** An action whose compensation needs its result has no default limit. Absent if a release before 0.8.0 began the saga. */
+  readonly isStrict?: true;
   /** Equals `job` if the current action is retried without a limit. */
   readonly unlimitedJob?: string | undefined;
   /** The reason, if the saga was aborted. A worker then starts the compensation. */
@@ -83,6 +85,22 @@ const stuckAfterFailures = 3;
 /** Whether something that is retried without a limit keeps failing, so that the saga needs an operator. */
 export const isStuck = ({ failures, cause, job, unlimitedJob }: SagaState): boolean =>
   failures >= stuckAfterFailures && (cause !== undefined || unlimitedJob === job);
+
+const fence = ' (needs a worker of 0.8.0)';
+
+/** Workers of earlier releases would give up the current action. They wait for another worker if they do not know a step's name. */
+export const fenced = (state: SagaState): SagaState => ({
+  ...state,
+  steps: state.steps.with(state.step, `${state.steps[state.step]}${fence}`),
+});
+
+/** A stored state with the true names of its steps. An earlier release may have skipped a fenced one. */
+export function unfenced(state: SagaState): SagaState {
+  if (!state.steps.some((name) => name.endsWith(fence))) return state;
+  const plain = (name: string): string => name.replace(fence, '');
+  const results = Object.entries(state.results).map(([name, result]) => [plain(name), result] as const);
+  return { ...state, steps: state.steps.map(plain), results: Object.fromEntries(results) };
+}
 
 /** The cause of the compensation, if the saga was aborted at its current step. */
 export const abortOf = ({ aborted, steps, step }: SagaState): SagaState['cause'] =>

@@ -10,8 +10,17 @@ import { endRun, restoredField, storedNamesMax } from './ending.ts';
 import { Superseded, withOpen, type Log } from './log.ts';
 import { isLostWait, type Outcome, type Pending, type Replay } from './replay.ts';
 import { nameFields, type Run } from './rows.ts';
+import { storedRules } from './rules.ts';
 import type { Slots } from './slots.ts';
-import { isCancelled, longestRetryMs, StepAttempt, type StepSettings } from './steps.ts';
+import {
+  isCancelled,
+  isCancelledOnRequest,
+  longestRetryMs,
+  needsResult,
+  outcomeAttempts,
+  StepAttempt,
+  type StepSettings,
+} from './steps.ts';
 import { channelsOf, Waits } from './waits.ts';
 import { codeField, type Workflow } from './workflow.ts';
 
@@ -35,12 +44,6 @@ export interface Host {
 const watchAfterMs = 20;
 /** During a long step, the worker looks this often whether the run was terminated. */
 const refreshMs = 1_000;
-/** A failed run makes at most this many further attempts at a step whose outcome it does not know. */
-const settlingAttemptsMax = 10;
-
-const caughtCancellationText =
-  'a cancelled run goes on, because its function caught the cancellation. ' +
-  "Set the option cancellation to 'lasting' to undo such runs, or to 'once' if they may continue.";
 
 /** A worker warns once of each topic. */
 export function warn({ definition, warnings }: Host, { router }: Consumer, text: string, code: WarningCode): void {
@@ -50,9 +53,6 @@ export function warn({ definition, warnings }: Host, { router }: Consumer, text:
 }
 
 export const isOutside = ({ fn, kind }: Pending): boolean => fn !== undefined && kind !== 'transaction';
-
-const isWaitAfterCancel = ({ followsCancel, isProtected, fn, child }: Pending): boolean =>
-  followsCancel === true && isProtected !== true && (fn ?? child) === undefined;
 
 export class Activation {
   readonly #host: Host;
@@ -122,7 +122,7 @@ export class Activation {
     if (log.run.cancel === 'requested') return log.commit(log.cancelEvent, () => ({}));
     if (log.isCancelling) return log.refresh();
     // Waits end with the function, unless their branches may clean up. Steps do not, because one may have taken effect.
-    const keepsWaits = outcome === undefined || isStopped || this.#host.definition.stopBranches === true;
+    const keepsWaits = outcome === undefined || isStopped || log.rules.stopsBranches;
     const open = [...pending.values()].filter(
       (step) => keepsWaits || step.isProtected === true || (step.fn ?? step.child) !== undefined || isLostWait(step),
     );
@@ -131,22 +131,13 @@ export class Activation {
     if (log.isDraining) return this.#drain(new Superseded());
     if (outcome?.kind === 'failed' && log.cancelEvent.kind === 'stop' && this.#replay.hasBranchesToStop)
       return log.commit(log.cancelEvent, () => ({ end: { begun: [...this.#begun] } }));
-    // A loop that swallows its cancellation may never end.
-    if (outcome === undefined && open.some(isWaitAfterCancel)) this.#warnOfCaughtCancellation();
     if (outcome === undefined || open.length > 0) return this.#execute(open);
-    if (!('error' in outcome) && log.run.cancel !== undefined) this.#warnOfCaughtCancellation();
     if (outcome.kind !== 'failed')
       return (tx, run) => finish(tx, log, this.#host.definition, run, outcome, this.#replay);
     return log.commit({ kind: 'compensate', name: '' }, () => ({
       end: { error: outcome.error, ...codeField(outcome) },
       run: { isCompensating: true },
     }));
-  }
-
-  #warnOfCaughtCancellation(): void {
-    const { cancellation, catchesCancellation } = this.#host.definition;
-    if (cancellation !== 'lasting' && catchesCancellation !== true)
-      warn(this.#host, this.#log.consumer, caughtCancellationText, 'DTP_CANCELLATION_CAUGHT');
   }
 
   /** Throws `reason` once no step is running. */
@@ -160,15 +151,20 @@ export class Activation {
     const { outcome, isStopped } = this.#replay;
     if (isLostWait(step)) return true;
     if (this.#running.has(step) || this.#replay.isCleanup(step)) return false;
-    // Such a wait is open only with `stopBranches`.
+    // Such a wait is open only if the run stops its branches.
     if (outcome !== undefined && !isStopped && (step.fn ?? step.child) === undefined) return true;
     if (step.cancelled === undefined && outcome?.kind !== 'failed') return false;
     // An interrupted attempt is repeated, because the undo needs its result.
-    if (this.#begun.has(step.label)) return this.#crashes;
+    if (this.#begun.has(step.label)) return this.#crashes && !this.#insistsOn(step);
     const record = this.#log.run.open[step.label];
     if (step.child !== undefined) return record?.isChildCancelled !== true;
     if (this.#mustSettle(step)) return false;
     return step.cancelled !== undefined || record?.error !== undefined || this.#crashes;
+  }
+
+  /** Whether the run cannot end before the step has an outcome. */
+  #insistsOn(step: Pending): boolean {
+    return this.#log.rules.isStrict && needsResult(step) && !isCancelledOnRequest(step, this.#log.run);
   }
 
   /**
@@ -176,12 +172,12 @@ export class Activation {
    * is given up instead is named in the run's result. A cancellation asks for the end of all retries.
    */
   #mustSettle(step: Pending): boolean {
-    const { open, cancel } = this.#log.run;
-    const { error, isStuck, tookEffect, awaitsOperator, settlingAttempts = 0 } = open[step.label] ?? {};
-    const needsResult = step.kind === 'step' && step.undo !== undefined && step.undoOnFailure !== true;
-    if (!needsResult || error === undefined || tookEffect === true || awaitsOperator === true) return false;
-    if (this.#crashes || (step.cancelled !== undefined && cancel !== undefined)) return false;
-    const attemptsMax = isStuck === true ? 1 : settlingAttemptsMax;
+    const { run } = this.#log;
+    const { error, isStuck, tookEffect, awaitsOperator, settlingAttempts = 0 } = run.open[step.label] ?? {};
+    if (!needsResult(step) || error === undefined || tookEffect === true || awaitsOperator === true) return false;
+    if (this.#insistsOn(step)) return true;
+    if (this.#crashes || isCancelledOnRequest(step, run)) return false;
+    const attemptsMax = isStuck === true ? 1 : outcomeAttempts;
     // The margin is for the cluster's clock, which this worker only estimates.
     return settlingAttempts < attemptsMax && this.#waits.msUntil(step) <= 2 * longestRetryMs(this.#host.settings);
   }
@@ -323,7 +319,14 @@ export async function finish(
     const forParent = replay?.hasEffects === true ? { isUnsettled: true } : {};
     return endRun(tx, rows, run, { status: 'completed', result, ...(run.cancel && { cancelled: true }) }, forParent);
   }
-  const next = { ...run, version: definition.version, round: run.round + 1, length: 0, open: {}, crashedAt: undefined };
+  const next = {
+    ...run,
+    ...storedRules(log.rules, definition.version),
+    round: run.round + 1,
+    length: 0,
+    open: {},
+    crashedAt: undefined,
+  };
   tx.set(rows.input(next), outcome.value);
   return rows.woken(tx, next);
 }

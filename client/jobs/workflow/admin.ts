@@ -18,7 +18,7 @@ import { argumentOf, readInput } from './input.ts';
 import { withOpen } from './log.ts';
 import { Replay } from './replay.ts';
 import { outlineOf, rowsOf, unknownRun, type Named } from './requests.ts';
-import { RunRows, whyStuck, workflowKeys } from './rows.ts';
+import { RunRows, versionOf, whyStuck, workflowKeys } from './rows.ts';
 import type {
   LogRow,
   OpenStep,
@@ -30,6 +30,7 @@ import type {
   Termination,
   WorkflowResult,
 } from './rows.ts';
+import { rulesOf } from './rules.ts';
 import { openOf, runPage, summaryOf, type ListedRun, type RunPageOptions, type RunSummary } from './summaries.ts';
 import { checkWorkflow, type Workflow } from './workflow.ts';
 
@@ -265,13 +266,13 @@ export class Workflows {
       const loaded = await load(db, rows);
       if (loaded === undefined || loaded.run.endMs !== undefined) continue;
       const { run, input, log } = loaded;
-      const { version = workflow.version } = run;
+      const version = versionOf(run) ?? workflow.version;
       runs++;
       versions.add(version);
       try {
         const tooNew = versionError(workflow, run);
         if (tooNew !== undefined) throw tooNew;
-        const replay = new Replay(rows);
+        const replay = new Replay(rows, rulesOf(workflow, run));
         await replay.start(workflow, run, argumentOf(workflow, rows, run, input).value, log);
         if (replay.outcome?.kind === 'bug') throw replay.outcome.thrown;
       } catch (error) {

@@ -3,9 +3,10 @@ import { AsyncResource } from 'node:async_hooks';
 import { flagOf, invalid, refuseUnknown, timeoutMsOf } from '../../options.ts';
 import { timeMax } from '../queue/rows/rows.ts';
 import { yearMs, checkName, limitOf } from '../queue/queue.ts';
+import { fork } from './branches.ts';
+import type { StepNames } from './names.ts';
 import { checkChannel, encodeInput, outlineOf, type Named } from './requests.ts';
 import { runLimits, type StepName } from './rows.ts';
-import { currentBranch, inBranch } from './scope.ts';
 import type { ChildOptions, ReceiveOptions, StepOptions, Workflow, WorkflowContext } from './workflow.ts';
 
 type Options = Omit<StepOptions<never, never>, 'undo'> & {
@@ -31,6 +32,7 @@ export interface Request extends StepName, Options {
 
 export interface Requests {
   readonly nowMs: number;
+  readonly names: StepNames;
   cleanup(fn: () => unknown): Promise<never>;
   request(request: Request): Promise<never>;
   restart(input: Uint8Array): Promise<never>;
@@ -73,24 +75,6 @@ function callOf(name: string, workflow: Named, input: unknown, options: ChildOpt
   };
 }
 
-function race(functions: readonly (() => unknown)[]): Promise<never> {
-  const given: unknown = functions;
-  if (!Array.isArray(given) || given.length === 0 || given.some((fn) => typeof fn !== 'function'))
-    throw invalid('the argument of race', 'an array of functions, such as [() => wf.receive(channel)],', given);
-  const branches = functions.map((fn) => ({ fn, parent: currentBranch(), hasLost: false }));
-  const results = branches.map(async (branch) => {
-    try {
-      return (await inBranch(branch, branch.fn)) as never;
-    } finally {
-      if (!branch.hasLost) for (const each of branches) each.hasLost = each !== branch;
-    }
-  });
-  const first = Promise.race(results);
-  // The function may await it later, or never.
-  first.catch(() => {});
-  return first;
-}
-
 export function contextOf(definition: Workflow, id: string, version: number, requests: Requests): WorkflowContext {
   const guarded =
     <Arguments extends unknown[]>(method: (...given: Arguments) => Promise<never>) =>
@@ -119,7 +103,8 @@ export function contextOf(definition: Workflow, id: string, version: number, req
       if (typeof fn !== 'function') throw invalid('the argument of cleanup', 'a function', fn);
       return requests.cleanup(fn);
     }),
-    race: guarded(race),
+    all: guarded((functions: readonly (() => unknown)[]) => fork('all', functions, requests.names)),
+    race: guarded((functions: readonly (() => unknown)[]) => fork('race', functions, requests.names)),
     sleep: guarded((name: string, until: number | Date) => {
       const request = { kind: 'sleep', name: named(name) } as const;
       const runAt = (until as Date | undefined)?.getTime?.();

@@ -1,7 +1,7 @@
-/** Workers of several versions on one queue: older definitions of the workflow, and release 0.4.0 of this package. */
+/** Workers of several versions on one queue: older definitions of the workflow, and earlier releases of this package. */
 import { decodeValue } from '../../wire/values/values.ts';
 import { timeOf, type Envelope } from '../queue/rows/rows.ts';
-import { begunSteps, type Message, type Run } from './rows.ts';
+import { begunSteps, fencedVersion, versionOf, type Message, type Run } from './rows.ts';
 import type { Workflow } from './workflow.ts';
 
 /** A run is reported as stuck once it has been due this long without a worker of its version. */
@@ -9,22 +9,31 @@ const unattendedMsMax = 30_000;
 /** Less than the shortest lease. */
 const sameCallMs = 50;
 
-export const leaseTagOf = ({ version }: Workflow): string => `-v${version}`;
-const versionOfLease = (lease: string): number => Number(/-v(\d+)$/.exec(lease)?.[1] ?? 0);
+/** Earlier releases read its last number. */
+const fenceTag = `-v${fencedVersion}`;
+export const leaseTagOf = ({ version }: Workflow): string => `-v${version}${fenceTag}`;
+const versionOfLease = (lease: string): number => Number(/-v(\d+)/.exec(lease)?.[1] ?? 0);
+
+/** Undefined if the message does not tell. */
+export const versionOfMessage = ({ version, ownVersion }: Message): number | undefined =>
+  version === fencedVersion ? ownVersion : version;
 
 /** Undefined if the definition can execute the run. */
-export function versionError({ version: known }: Workflow, { version = known }: Run): Error | undefined {
+export function versionError({ version: known }: Workflow, run: Run): Error | undefined {
+  const version = versionOf(run) ?? known;
   if (version <= known) return undefined;
   return new Error(`The run has version ${version}, and this definition has ${known}. Start a newer worker.`);
 }
 
 /** A worker takes the job of a newer run only to report that nobody else does. */
 export function accepts(definition: Workflow, envelope: Envelope, leases: Iterable<string>, nowMs: number): boolean {
-  const { version = 1, isParked = false } = decodeValue(envelope.body) as Message;
+  const message = decodeValue(envelope.body) as Message;
+  const version = versionOfMessage(message) ?? 1;
   if (version <= definition.version) return true;
   const dueAt = Math.max(timeOf(envelope.serial), envelope.dueAt ?? envelope.runAt ?? 0);
-  if (isParked || nowMs - dueAt < unattendedMsMax) return false;
-  return [...leases].every((lease) => versionOfLease(lease) < version);
+  if (message.isParked === true || nowMs - dueAt < unattendedMsMax) return false;
+  const isFenced = message.version === fencedVersion;
+  return [...leases].every((lease) => versionOfLease(lease) < version || (isFenced && !lease.endsWith(fenceTag)));
 }
 
 /** A worker of 0.4.0 begins a step without a commit. Only the job's message shows that such a worker was interrupted. */

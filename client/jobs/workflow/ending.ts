@@ -11,7 +11,7 @@ import { shortened } from '../queue/error-text.ts';
 import { noteUndone } from '../queue/rows/repetition.ts';
 import { beside } from '../queue/rows/settings.ts';
 import { addSignal, cancelChild, finishedRun, unknownRun } from './requests.ts';
-import { childChannelOf, defaultKeepResultMs, labelOf, RunRows } from './rows.ts';
+import { childChannelOf, defaultKeepResultMs, labelOf, RunRows, versionOf } from './rows.ts';
 import type { LogRow, OpenStep, Run, RunName, SignalRow, StoredResult, Termination } from './rows.ts';
 import { dueAfter } from './time.ts';
 
@@ -60,7 +60,7 @@ export async function endRun(
   }
   const endMs = Math.round(clock.calendarMs);
   changeStatus(tx, rows.queue, rows.id, { after: { status: result.status, timeMs: endMs }, keepMs: keepResultMs });
-  return { ...run, turn: null, open: {}, waiting: undefined, parked: undefined, endMs };
+  return { ...run, version: versionOf(run), turn: null, open: {}, waiting: undefined, parked: undefined, endMs };
 }
 
 /** The children of a terminated run end later, and their results reach nobody. */
@@ -136,10 +136,11 @@ function reportOf(log: readonly Ended[], open: readonly OpenStep[]): Termination
     .filter(({ kind, isUndo, hasUndo }) => (kind === 'step' || kind === 'call') && !isUndo && hasUndo !== false)
     .map(({ name }) => name);
   for (const { kind, name, isUndo, hasUndo, error, isUnsettled } of [...log].reverse()) {
+    const undo = labelOf({ kind, name, isUndo: true });
+    if (isUndo || finished.has(undo)) continue;
     const mayStand = isUnsettled === true && hasUndo !== true;
     if (mayStand) possibleUndos.push(name);
-    const undo = labelOf({ kind, name, isUndo: true });
-    if (isUndo || mayStand || hasUndo === false || finished.has(undo)) continue;
+    if (mayStand || hasUndo === false) continue;
     if (hasUndo === true || failing.has(undo)) owedUndos.push(name);
     else if (kind === 'step' || ((kind === 'transaction' || kind === 'call') && error === undefined))
       possibleUndos.push(name);

@@ -7,8 +7,9 @@ import { codeOf } from '../queue/worker/outage.ts';
 import { nextSerial } from '../queue/rows/rows.ts';
 import type { Transaction } from '../../transaction-api.ts';
 import type { Argument } from './input.ts';
-import { handedOver, labelOf, nameFields } from './rows.ts';
+import { handedOver, labelOf, nameFields, versionOf } from './rows.ts';
 import type { LogRow, OpenStep, Run, RunRows, StepName } from './rows.ts';
+import { rulesOf, storedRules, type Rules } from './rules.ts';
 import type { Slot } from './slots.ts';
 import type { Workflow } from './workflow.ts';
 
@@ -98,7 +99,9 @@ export class Log {
   readonly consumer: Consumer;
   readonly slot: Slot;
   readonly cancelEvent: StepName;
-  readonly #fields: { readonly version: number; readonly holder: string; readonly keepResultMs: number };
+  readonly rules: Rules;
+  readonly #version: number;
+  readonly #fields: Pick<Run, 'version' | 'rules'> & { readonly holder: string; readonly keepResultMs: number };
   #released: readonly string[] = [];
   #last: Promise<void> = Promise.resolve();
 
@@ -108,9 +111,14 @@ export class Log {
     this.run = run;
     this.slot = slot;
     this.begun = begun && new Set(begun);
-    this.cancelEvent = { kind: definition.cancellation === 'lasting' ? 'stop' : 'cancel', name: '' };
-    const { version = definition.version } = run;
-    this.#fields = { version, holder: nextSerial(rows.router), keepResultMs: definition.keepResultMs };
+    this.rules = rulesOf(definition, run);
+    this.cancelEvent = { kind: this.rules.cancellationLasts ? 'stop' : 'cancel', name: '' };
+    this.#version = versionOf(run) ?? definition.version;
+    this.#fields = {
+      ...storedRules(this.rules, this.#version),
+      holder: nextSerial(rows.router),
+      keepResultMs: definition.keepResultMs,
+    };
   }
 
   /** Whether the stored run says that this worker may have begun steps. */
@@ -195,8 +203,8 @@ export class Log {
     const { heldBy = [], ...rest } = without(stored, 'waiting', 'parked', 'handover');
     const left = heldBy.filter((branch) => !this.#released.includes(branch));
     const { row, bytes } = this.argument ?? {};
-    const { round, version = this.#fields.version } = stored;
-    if (version !== this.#fields.version) throw new Superseded();
+    const { round } = stored;
+    if ((versionOf(stored) ?? this.#version) !== this.#version) throw new Superseded();
     if (bytes !== undefined && stored.argument?.round !== round) tx.set(this.rows.input(stored, row), bytes);
     const remembersId = this.hasShownId && !this.isIdReused && stored.isIdRemembered !== true;
     if (remembersId) this.rows.rememberId(tx, stored);

@@ -8,11 +8,13 @@ import { decodeValue } from '../../wire/values/values.ts';
 import { clockOf } from '../queue/clock.ts';
 import { errorText } from '../queue/error-text.ts';
 import { isA } from '../queue/worker/outage.ts';
+import { follows, isAbandoned, isLoser, newBranch } from './branches.ts';
 import { contextOf, type Request, type Requests } from './context.ts';
 import { missingRows } from './input.ts';
 import { StepNames } from './names.ts';
-import { encodeLimited, labelOf, runLimits, type LogRow, type Run, type RunRows } from './rows.ts';
-import { afterMicrotasks, currentBranch, currentPart, inPart, inRun, isLoser, type Branch } from './scope.ts';
+import { encodeLimited, labelOf, runLimits, versionOf, type LogRow, type Run, type RunRows } from './rows.ts';
+import type { Rules } from './rules.ts';
+import { afterMicrotasks, currentBranch, currentPart, inPart, inRun, type Branch } from './scope.ts';
 import { cancelledText, codeField, isFailure, StepFailed, WorkflowCancelled, type Workflow } from './workflow.ts';
 
 export interface Pending extends Request {
@@ -41,8 +43,6 @@ interface Listener {
   readonly onError: (error: unknown) => void;
   /** Timing decides the order of the steps with this label. */
   readonly onRace: (label: string) => void;
-  /** A `receive` begins while another is open on this channel. */
-  readonly onSharedChannel: (channel: string) => void;
 }
 
 /** A long replay lets the process renew its leases and serve requests this often. */
@@ -52,6 +52,17 @@ const ignore = (): void => {};
 const misuse = (message: string): DtpError => new DtpError('invalid-argument', message);
 const valueOf = ({ value }: LogRow): never => (value && decodeValue(value)) as never;
 const awaitRule = 'The function must await only calls on wf; move other work into a step.';
+const openReceiveError = (receive: Pending, what: string): DtpError =>
+  misuse(
+    `A branch ${what} while its ${receive.label} is still open. ` +
+      'If that has lost a Promise.race, it would take the next signal and lose it. ' +
+      'Use wf.race in place of Promise.race, and wf.all for work that goes on beside a receive.',
+  );
+const lacksUndoError = ({ name }: Request): DtpError =>
+  misuse(
+    `The child of call "${name}" has completed, so its undos cannot run. ` +
+      'Give that wf.call an undo that reverses its work, or an empty one if the work may stand.',
+  );
 const cancellation: Outcome = { kind: 'failed', error: cancelledText };
 
 /** The function may await the promise later, or never. */
@@ -75,7 +86,7 @@ function isUnsettled({ kind, undo, cancelled }: Pending, row: LogRow): boolean {
   return row.isUnsettled ?? (kind === 'step' && undo !== undefined && cancelled !== 'before' && row.attempts !== 0);
 }
 
-/** Whether it is a `sleep` or `receive` in a loser of `wf.race`. */
+/** Whether it is a `sleep` or `receive` in a branch that has lost. */
 export const isLostWait = ({ fn, child, branch }: Pending): boolean => (fn ?? child) === undefined && isLoser(branch);
 
 /** A transaction's writes are lost with the original database. A child has steps of its own. */
@@ -91,8 +102,12 @@ export class Replay implements Requests {
   /** The log has a `stop` row. From there on, only cleanup is accepted. */
   isStopped = false;
   readonly #rows: RunRows;
+  readonly #rules: Rules;
   readonly #listener: Listener;
+  /** The pending receives, if the rules are strict. */
+  readonly #receives = new Set<Pending>();
   readonly #skipped = new Set<string>();
+  /** One without a function stands for the undo that a call lacks. */
   readonly #undos: Request[] = [];
   /** The undos of steps that never began. A worker of 0.4.0 runs them, so the log may have their rows. */
   readonly #needlessUndos = new Set<string>();
@@ -105,13 +120,17 @@ export class Replay implements Requests {
   /** A single cancellation has not reached the function yet. */
   #owesCancel = false;
   #isCleaningUp = false;
-  #stopsBranches = false;
+  /** The compensation has reached a call that lacks its undo. */
+  #undoBug: Outcome | undefined;
+  /** The records that the run had when it was loaded. */
+  #open: Run['open'] = {};
   #pausedAtMs = 0;
   /** Set during a turn. `isOpen` is false once the function has ended, and `isCancel` says that the row is a cancelled step's. */
   #turn: { isOpen: boolean; readonly isCancel: boolean; readonly step: Pending | undefined } | undefined;
 
-  constructor(rows: RunRows, listener: Listener = { onError: ignore, onRace: ignore, onSharedChannel: ignore }) {
+  constructor(rows: RunRows, rules: Rules, listener: Listener = { onError: ignore, onRace: ignore }) {
     this.#rows = rows;
+    this.#rules = rules;
     this.#listener = listener;
     this.names = new StepNames(listener.onRace);
   }
@@ -119,7 +138,7 @@ export class Replay implements Requests {
   /** Undefined while the function runs. */
   get outcome(): Outcome | undefined {
     const outcome = this.#ending?.outcome;
-    if (outcome?.kind === 'compensating') return outcome;
+    if (outcome?.kind === 'compensating') return this.#undoBug ?? outcome;
     const isOverruled = (this.#owesCancel || this.isStopped) && outcome !== undefined && !('error' in outcome);
     return this.#cleanupBug ?? (isOverruled ? cancellation : outcome);
   }
@@ -162,18 +181,19 @@ export class Replay implements Requests {
   async start(definition: Workflow, run: Run, argument: unknown, log: readonly LogRow[]): Promise<void> {
     if (log.length < run.length) throw missingRows();
     const { id, router } = this.#rows;
-    this.#stopsBranches = definition.stopBranches === true;
+    this.#open = run.open;
     const call = async (): Promise<void> => {
-      const wf = contextOf(definition, id, run.version ?? definition.version, this);
+      const wf = contextOf(definition, id, versionOf(run) ?? definition.version, this);
       const result = await definition.fn(wf as never, argument as never);
       if (this.#ending === undefined)
         this.#end({ kind: 'completed', value: encodeLimited('result of the run', result) });
     };
     const onUnhandled = (reason: unknown): void => (isFailure(reason) ? undefined : this.#listener.onError(reason));
+    // Every branch that is stopped gets this rejection, also one that nothing awaits.
+    const isolates = (reason: unknown): boolean =>
+      definition.isolateRejections === true || isA(reason, WorkflowCancelled);
     this.#turn = { isOpen: true, isCancel: false, step: undefined };
-    inRun({ onUnhandled, isIsolated: definition.isolateRejections }, call).catch((thrown: unknown) =>
-      this.#threw(thrown),
-    );
+    inRun({ onUnhandled, isolates }, call).catch((thrown: unknown) => this.#threw(thrown));
     await this.#endTurn();
     this.#pausedAtMs = router.nowMs();
     for (const row of log) await this.deliverStored(row);
@@ -208,10 +228,12 @@ export class Replay implements Requests {
       this.#ending = undefined;
       this.#end({ kind: 'compensating', error: row.error as string, ...codeField(row) });
       this.pending.clear();
+      this.#receives.clear();
     } else if (row.kind === 'invalid-signal') this.#used.rows++;
     else if (row.kind !== 'reuse' && !this.#needlessUndos.has(labelOf(row))) throw this.#diverged(labelOf(row));
     const undo = this.outcome?.kind === 'compensating' && this.pending.size === 0 && this.#undos.pop();
-    if (undo) void this.#add(undo, { isProtected: true });
+    if (undo && undo.fn === undefined) this.#undoBug = { kind: 'bug', thrown: lacksUndoError(undo) };
+    else if (undo) void this.#add(undo, { isProtected: true });
     const isCancel = row.isCancelled === true && !(step && isLostWait(step));
     this.#turn = { isOpen: this.#ending === undefined, isCancel, step };
     return this.#endTurn();
@@ -234,20 +256,20 @@ export class Replay implements Requests {
       throw misuse(
         `The ${labelOf(request)} was requested inside a step or an undo, or after another await. ${awaitRule}`,
       );
-    if (this.outcome?.kind === 'compensating') return never();
-    if (isLoser(currentBranch())) return this.#rejectStopped();
-    if (currentPart() === 'cleanup') return this.#add(this.#admitted(request), { isProtected: true });
-    if (this.isStopped) {
+    if (this.#ending?.outcome.kind === 'compensating') return never();
+    const isCleanup = currentPart() === 'cleanup';
+    if (isLoser(currentBranch()) || (this.isStopped && !isCleanup)) {
       this.#noteSkipped(request);
       return this.#rejectStopped();
     }
+    if (isCleanup) return this.#add(this.#admitted(request), { isProtected: true });
     const followsCancel = turn.isCancel || turn.step?.followsCancel === true;
     if (!turn.isOpen) {
       // `Promise.all` rejects as soon as one branch has cleaned up. The others finish the cleanup that they have begun.
       if (turn.step?.followsCancel === true && this.isCleanup(turn.step))
         return this.#add(this.#admitted(request), { followsCancel });
       this.#noteSkipped(request);
-      if (this.#stopsBranches) return this.#rejectStopped();
+      if (this.#rules.stopsBranches) return this.#rejectStopped();
       return handled(new Promise((_resolve, reject) => this.#ignored.push(reject)));
     }
     const admitted = this.#admitted(request);
@@ -258,12 +280,15 @@ export class Replay implements Requests {
   async cleanup(fn: () => unknown): Promise<never> {
     if (currentPart() === 'step') throw misuse(`wf.cleanup was called inside a step or an undo. ${awaitRule}`);
     this.#used.cleanups++;
+    const hasLost = this.isStopped || this.#turn?.isCancel === true || this.#ending !== undefined;
+    const branch = newBranch(this.names.turn, { isCleanup: true, hasLost });
     try {
-      return (await inPart('cleanup', fn)) as never;
+      return (await inPart('cleanup', fn, branch)) as never;
     } catch (thrown) {
       if (!isFailure(thrown)) this.#cleanupBug ??= { kind: 'bug', thrown };
       throw thrown;
     } finally {
+      branch.hasEnded = true;
       this.#used.cleanups--;
     }
   }
@@ -305,7 +330,7 @@ export class Replay implements Requests {
     return never();
   }
 
-  /** Checks the limits, and numbers a repeated name. */
+  /** Checks the limits and the open receives, and numbers a repeated name. */
   #admitted(request: Request): Request {
     this.checkRoom();
     const { runningSteps, waits } = runLimits;
@@ -313,7 +338,29 @@ export class Replay implements Requests {
       throw misuse(
         `A run may have ${runningSteps} steps and ${waits} waits or children at once. Await them in smaller groups.`,
       );
-    return { ...request, name: this.names.next(request) };
+    const branch = currentBranch();
+    for (const receive of this.#receives)
+      if (this.#mayTakeSignal(receive) && follows({ branch, turn: this.names.turn }, receive))
+        throw openReceiveError(receive, `goes on to ${labelOf(request)}`);
+    const named = { ...request, ...this.names.next(request, this.#rules.isStrict ? branch?.names : undefined) };
+    // A step that has begun keeps its key, whatever code has begun it.
+    const record = this.#open[labelOf(named)];
+    return record === undefined || record.keyName === named.keyName ? named : { ...named, keyName: record.keyName };
+  }
+
+  #mayTakeSignal(receive: Pending): boolean {
+    const isWanted = receive.isProtected === true || (receive.cancelled ?? this.#ending) === undefined;
+    return isWanted && !isLostWait(receive);
+  }
+
+  /** The branch that has made such a receive can make no later request, but its parent can. */
+  #refuseAbandonedReceives(): void {
+    for (const receive of this.#receives) {
+      if (!this.#mayTakeSignal(receive) || !isAbandoned(receive.branch)) continue;
+      const bug = { kind: 'bug', thrown: openReceiveError(receive, 'has ended') } as const;
+      if (receive.isProtected === true) this.#cleanupBug ??= bug;
+      this.#end(bug);
+    }
   }
 
   #add(request: Request, state: Pick<Pending, 'cancelled' | 'followsCancel' | 'isProtected'>): Promise<never> {
@@ -323,21 +370,14 @@ export class Replay implements Requests {
     assert(!this.pending.has(label), 'two open steps have one label');
     this.#used.rows++;
     if (request.fn !== undefined) this.#used.steps++;
-    for (const channel of request.channels ?? [])
-      if (this.#isReceiving(channel)) this.#listener.onSharedChannel(channel);
-    // The spreads come last, because V8 is slow to add fields to an object that began as a copy.
-    const add = (resolve: Pending['resolve'], reject: Pending['reject']): void =>
-      void this.pending.set(label, { label, turn, branch, resolve, reject, ...request, ...state });
-    return handled(new Promise(add));
-  }
-
-  /** Receives that begin together, as in `Promise.all`, are meant to take one signal each. */
-  #isReceiving(channel: string): boolean {
-    for (const step of this.pending.values()) {
-      const isOpen = step.turn < this.names.turn && step.cancelled === undefined && !isLostWait(step);
-      if (isOpen && step.channels?.includes(channel) === true) return true;
-    }
-    return false;
+    return handled(
+      new Promise((resolve, reject) => {
+        // The spreads come last, because V8 is slow to add fields to an object that began as a copy.
+        const step = { label, turn, branch, resolve, reject, ...request, ...state };
+        this.pending.set(label, step);
+        if (request.kind === 'receive' && this.#rules.isStrict) this.#receives.add(step);
+      }),
+    );
   }
 
   #cancel({ kind, begun }: LogRow): void {
@@ -356,6 +396,8 @@ export class Replay implements Requests {
   #settle(step: Pending, row: LogRow): void {
     const { kind, name, undo, timeoutMs, cancelled, context } = step;
     this.pending.delete(step.label);
+    this.#receives.delete(step);
+    if (row.keyName === undefined && step.branch?.names !== undefined) step.branch.names.call.isPlain = true;
     this.names.beginTurn(step.turn, this.pending.size === 0);
     if (step.fn !== undefined) this.#used.steps--;
     if (cancelled === 'before' && this.#ending === undefined) this.#owesCancel = false;
@@ -364,11 +406,14 @@ export class Replay implements Requests {
       this.#undos.push({
         kind,
         name,
+        keyName: row.keyName,
         isUndo: true,
         timeoutMs,
         context,
         fn: (argument) => undo?.(argument, valueOf(row)),
       });
+    else if (this.#rules.isStrict && kind === 'call' && row.error === undefined && row.isUnsettled === true)
+      this.#undos.push({ kind, name });
     else if (isUnsettled(step, row)) this.unsettled.unshift(name);
     else if (row.attempts === 0) this.#needlessUndos.add(labelOf({ kind, name, isUndo: true }));
     if (row.isCancelled && row.child === undefined && !owesUndo(step, row)) this.#noteSkipped(step);
@@ -384,6 +429,7 @@ export class Replay implements Requests {
     // Some libraries continue through `process.nextTick`.
     if (this.pending.size === 0 && this.#ending === undefined) await this.#yield();
     this.#turn = undefined;
+    this.#refuseAbandonedReceives();
     if (this.pending.size > 0) return;
     if (this.#used.cleanups > 0 && this.#ignored.length === 0)
       this.#cleanupBug ??= { kind: 'bug', thrown: misuse(awaitRule) };

@@ -264,8 +264,9 @@ export async function cancelChild(
   if (run?.parent?.id === parent.id && run.parent.workflow === parent.workflow) await cancel(tx, rows, run);
 }
 
-function requestCancel(tx: Transaction, rows: RunRows, run: Run): void {
+export function requestCancel(tx: Transaction, rows: RunRows, run: Run, byFailure = false): void {
   if (run.endMs !== undefined) return;
-  const next: Run = { ...run, cancel: 'requested' };
+  const hasParentFailed = byFailure && (run.cancel === undefined || run.hasParentFailed === true);
+  const next: Run = { ...run, cancel: 'requested', hasParentFailed };
   rows.store(tx, run, run.waiting === undefined ? next : rows.woken(tx, next));
 }

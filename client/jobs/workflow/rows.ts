@@ -41,6 +41,11 @@ export const wakeUpPriority = 1;
  * returns a run at once, until a newer worker has had many chances.
  */
 const postponementsAtFirst = -30;
+/**
+ * What a run with rules has in place of its version. It is above that of any definition, so workers of 0.7.0 and earlier leave the run
+ * alone. No other field would do, because their clients copy only this one into the job that wakes a run.
+ */
+export const fencedVersion = 2 ** 53;
 
 /** The last three are events of the run, which the function does not request. */
 export type StepKind =
@@ -54,12 +59,19 @@ export interface StepName {
   readonly kind: StepKind | 'stop' | 'reuse';
   readonly name: string;
   readonly isUndo?: true;
+  /** In `wf.all`: what the step's id and idempotency key derive from, in place of `name`. */
+  readonly keyName?: string | undefined;
 }
 
 export const labelOf = ({ kind, name, isUndo }: StepName): string => `${isUndo ? 'undo of ' : ''}${kind} "${name}"`;
 /** A child's result is a signal on this channel, which users cannot name. */
 export const childChannelOf = (label: string): string => `\0${label}`;
-export const nameFields = ({ kind, name, isUndo }: StepName): StepName => ({ kind, name, ...(isUndo && { isUndo }) });
+export const nameFields = ({ kind, name, isUndo, keyName }: StepName): StepName => ({
+  kind,
+  name,
+  ...(isUndo && { isUndo }),
+  ...(keyName !== undefined && { keyName }),
+});
 
 export interface RunName {
   /** The workflow's name. */
@@ -110,6 +122,8 @@ export interface OpenStep extends StepRecord, Omit<Rounds, 'round'> {
   readonly error?: string;
   readonly stack?: string | undefined;
   readonly isStuck?: boolean;
+  /** It is stuck because it has an undo, and is not given up without an outcome. */
+  readonly awaitsOutcome?: boolean;
   /** The step took effect, but its result cannot be stored. */
   readonly awaitsOperator?: boolean;
   /** Unlike `awaitsOperator`, it outlasts a retry. */
@@ -136,8 +150,10 @@ export interface Run {
   readonly hasVaryingId?: true;
   /** The number of restarts. */
   readonly round: number;
-  /** Undefined for a run that was started by name, until a worker takes it. */
+  /** Undefined for a run that was started by name, until a worker takes it. Read it with `versionOf`. */
   readonly version: number | undefined;
+  /** Fixed by the first worker. See rules.ts. */
+  readonly rules?: { readonly version: number; readonly cancellationLasts: boolean; readonly stopsBranches: boolean };
   readonly startMs: number;
   /** The id of the only job that may continue the run. */
   readonly turn: string | null;
@@ -165,6 +181,8 @@ export interface Run {
   readonly isIdRemembered?: true;
   readonly keepResultMs?: number | undefined;
   readonly cancel?: 'requested' | 'logged';
+  /** Nobody has asked for the cancellation: it comes from the failure of a run above this one. */
+  readonly hasParentFailed?: boolean;
   readonly isCompensating?: true;
   /** It or what started it comes from a backup. Nothing shows how far the original got, so the mark stays. */
   readonly wasRestored?: true;
@@ -179,6 +197,8 @@ export interface Message {
   readonly id: string;
   /** The run's version, if it is above 1. */
   readonly version?: number;
+  /** The run's own version, if `version` is `fencedVersion`. Earlier releases do not write it. */
+  readonly ownVersion?: number;
   /** With `version`: the run is already reported as stuck. */
   readonly isParked?: boolean;
   /** The job deletes the finished run of this serial. */
@@ -225,6 +245,8 @@ export function begunSteps({ handover, turn, length, waiting, parked }: Run): re
   return handover?.turn === turn && handover.length === length ? handover.begun : undefined;
 }
 
+export const versionOf = ({ rules, version }: Run): number | undefined => rules?.version ?? version;
+
 export const identityOfRun = ({ identity, serial }: Run): string => identity ?? serial;
 
 /** Whether an earlier run with the same origin was compensated or terminated. */
@@ -248,9 +270,14 @@ export function queueOfRun([family, part]: Key): QueueName | undefined {
   return isRun ? { feature: 'workflow', name: family[2] as string } : undefined;
 }
 
+const outcomeAdvice =
+  ' (It has an undo and may have taken effect, so it is not given up. Throw PermanentError for a refusal.)';
+
 export function whyStuck({ parked, open }: Run): string | undefined {
   const step = Object.values(open).find(({ isStuck }) => isStuck);
-  return parked?.error ?? (step && `${labelOf(step)}: ${step.error}`);
+  return (
+    parked?.error ?? (step && `${labelOf(step)}: ${step.error}${step.awaitsOutcome === true ? outcomeAdvice : ''}`)
+  );
 }
 
 export function entryOf(run: Run): StatusEntry<(typeof unfinishedStatuses)[number]> {
@@ -387,11 +414,15 @@ export class RunRows implements RunName {
   }
 
   #enqueueTurn(tx: Transaction, run: Run, due?: Due): { serial: string; place: Place } {
-    const { version = 1, trace, heldBy, parked } = run;
+    const { version = 1, rules, trace, heldBy, parked } = run;
     const hasBegun = run.length > 0 || Object.keys(run.open).length > 0;
     // Workers search only registered priorities, and a holder has registered this one. Stuck runs must not displace starts.
     const isUrgent = hasBegun && run.holder !== undefined && (due === undefined || whyStuck(run) === undefined);
-    const message = { id: this.id, ...(version > 1 && { version, isParked: parked !== undefined }) };
+    const message = {
+      id: this.id,
+      ...(version > 1 && { version, isParked: parked !== undefined }),
+      ...(rules && { ownVersion: rules.version }),
+    };
     return this.enqueue(tx, message, {
       ...due,
       ...(trace && { trace }),

@@ -2,7 +2,6 @@
 import { refuseUnknown } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import { decodeValue } from '../../wire/values/values.ts';
-import type { WarningCode } from '../../wire/warnings.ts';
 import type { Handle } from '../../data/handle.ts';
 import { clockOf } from '../queue/clock.ts';
 import { errorText } from '../queue/error-text.ts';
@@ -22,7 +21,7 @@ import {
 import { QueueWorker } from '../queue/worker/worker.ts';
 import type { Transaction } from '../../transaction-api.ts';
 import { Activation, finish, isOutside, warn, type Closing, type Host } from './activation.ts';
-import { accepts, begunBefore, leaseTagOf, mayHaveHiddenSteps, versionError } from './deployment.ts';
+import { accepts, begunBefore, leaseTagOf, mayHaveHiddenSteps, versionError, versionOfMessage } from './deployment.ts';
 import { cancelChildren } from './ending.ts';
 import { argumentOf, readInput } from './input.ts';
 import { Log, mayPass, persist, Superseded } from './log.ts';
@@ -56,8 +55,16 @@ export class WorkflowWorker extends QueueWorker<Message> {
     refuseUnknown(options, workOptionNames, 'the options of runWorkflow');
     const { timeoutMs = 300_000, backoffMaxMs = backoffMaxMsDefault } = options;
     const settings = { ...retrySettingsOf({ ...options, backoffMaxMs }), timeoutMs: limitOf('timeoutMs', timeoutMs) };
+    const ofSteps = { ...settings, isLimitChosen: options.maxAttempts !== undefined };
     const slots = new Slots(options.concurrency ?? 1);
-    const host: Host = { definition, settings, slots, siblings: new Map(), warnings: new Set(), isStopping: false };
+    const host: Host = {
+      definition,
+      settings: ofSteps,
+      slots,
+      siblings: new Map(),
+      warnings: new Set(),
+      isStopping: false,
+    };
     const queue = { feature: 'workflow', name: definition.name, validator: undefined } as const;
     super(
       db,
@@ -136,7 +143,7 @@ async function continueRun(
 function passOn({ definition }: Host, { run, rows, consumer }: Log, message: Message): Closing | undefined {
   const error = versionError(definition, run);
   if (error === undefined) return undefined;
-  if (message.version === undefined) return (tx, stored) => rows.woken(tx, stored);
+  if (versionOfMessage(message) === undefined) return (tx, stored) => rows.woken(tx, stored);
   consumer.report(error, rows.id);
   return (tx, stored) => rows.woken(tx, { ...stored, parked: { error: error.message, times: 0 } });
 }
@@ -191,14 +198,12 @@ async function replayed(host: Host, log: Log, input: Uint8Array | undefined): Pr
   const { consumer, rows, run, entries } = log;
   log.argument = argumentOf(host.definition, rows, run, input);
   if (log.argument.row === undefined) warn(host, consumer, unstorableInputText, 'DTP_INPUT_NOT_STORED');
-  // Names can be data, so the number of these warnings needs a limit.
-  const warnOfName = (text: string, code: WarningCode): void => {
-    if (host.warnings.size < nameWarningsMax) warn(host, consumer, text, code);
-  };
-  const replay = new Replay(rows, {
+  const replay = new Replay(rows, log.rules, {
     onError: (error) => consumer.report(error, rows.id),
-    onRace: (label) => warnOfName(racingNameText(label), 'DTP_UNSTABLE_KEYS'),
-    onSharedChannel: (channel) => warnOfName(sharedChannelText(channel), 'DTP_TWO_RECEIVES'),
+    onRace(label) {
+      // Names can be data, so the number of these warnings needs a limit.
+      if (host.warnings.size < nameWarningsMax) warn(host, consumer, racingNameText(label), 'DTP_UNSTABLE_KEYS');
+    },
   });
   await replay.start(host.definition, run, log.argument.value, entries);
   return replay;
@@ -217,13 +222,9 @@ const unstorableInputText =
   'the output of its schema cannot be stored, so each replay computes it again, and may get another input. ' +
   'Let the schema return plain data, and convert that in the function.';
 
-const sharedChannelText = (channel: string): string =>
-  `two receives are open on the channel ${channel}, and the first one takes the next signal. ` +
-  'If it has lost a Promise.race or Promise.any, that signal is lost. Use wf.race instead.';
-
 const racingNameText = (label: string): string =>
   `parallel branches use the same name for ${label}, so timing decides which gets which id and idempotency key. ` +
-  'After a restore they can be swapped. Give each step a unique name, for example by adding the id of its item.';
+  'After a restore they can be swapped. Run the branches with wf.all, or give each step a unique name.';
 
 function parked(tx: Transaction, rows: RunRows, run: Run, error: string, delayMs: number): Run {
   const dueAt = clockOf(rows.router).nowMs + Math.max(parkMsMin, delayMs);

@@ -1,24 +1,36 @@
 /** The async context of a run's code. It tells cleanup from other calls, and keeps the run's rejections from ending the process. */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import type { NameScope } from './names.ts';
 
-/** One function of a `wf.race`. */
+/** A function that a run passes to `wf.all`, `wf.race` or `wf.cleanup`. */
 export interface Branch {
+  /** Undefined if the run's function has made it. */
   readonly parent: Branch | undefined;
+  /** The turn in which its parent made it. */
+  readonly turn: number;
+  readonly depth: number;
+  /** It goes on when the branches around it have lost. */
+  readonly isCleanup: boolean;
+  /** That of the nearest branch of `wf.all`. */
+  readonly names: NameScope | undefined;
+  /** Another branch has decided its `wf.race` or `wf.all`. For a cleanup: the work that it follows was stopped. */
   hasLost: boolean;
+  hasEnded: boolean;
 }
 
 export interface Scope {
   readonly branch?: Branch | undefined;
   readonly part: 'function' | 'cleanup' | 'step';
   readonly onUnhandled: (reason: unknown) => void;
-  /** The application's listeners do not get the run's rejections. */
-  readonly isIsolated?: boolean | undefined;
+  /** Whether the application's listeners are spared this rejection. */
+  readonly isolates?: (reason: unknown) => boolean;
 }
 
 type Emit = (event: string | symbol, ...values: unknown[]) => boolean;
 
 const scopes = new AsyncLocalStorage<Scope>();
-const intercepted = new WeakMap<object, Scope>();
+/** By promise, whether its rejection was isolated. */
+const intercepted = new WeakMap<object, boolean>();
 /** Captured at load time, because the fake timers of an application's tests can replace it. */
 const nextTick = process.nextTick.bind(process);
 /** An event that only this module's wrapper handles. */
@@ -29,9 +41,6 @@ export const currentPart = (): Scope['part'] | undefined => scopes.getStore()?.p
 
 export const currentBranch = (): Branch | undefined => scopes.getStore()?.branch;
 
-export const isLoser = (branch: Branch | undefined): boolean =>
-  branch !== undefined && (branch.hasLost || isLoser(branch.parent));
-
 export function inBranch<R>(branch: Branch, fn: () => R): R {
   return scopes.run({ part: 'function', onUnhandled() {}, ...scopes.getStore(), branch }, fn);
 }
@@ -41,9 +50,8 @@ export function inRun<R>(scope: Omit<Scope, 'part'>, fn: () => R): R {
   return scopes.run({ ...scope, part: 'function' }, fn);
 }
 
-/** The part belongs to no branch, so a cleanup goes on when its branch has lost. */
-export function inPart<R>(part: Scope['part'], fn: () => R): R {
-  return scopes.run({ onUnhandled() {}, ...scopes.getStore(), part, branch: undefined }, fn);
+export function inPart<R>(part: Scope['part'], fn: () => R, branch?: Branch): R {
+  return scopes.run({ onUnhandled() {}, ...scopes.getStore(), part, branch }, fn);
 }
 
 /** Resolves when no promise reaction is left to run. That is long before the next turn of the event loop. */
@@ -53,16 +61,17 @@ export async function afterMicrotasks(): Promise<void> {
   await new Promise((resolve) => nextTick(resolve));
 }
 
-/** Returns the scope if the rejection is a run's. The runtime reports a rejection in the context of its promise. */
-function intercept(reason: unknown, promise: unknown): Scope | undefined {
+/** Whether a run's rejection is isolated, and undefined for any other. The runtime reports a rejection in the context of its promise. */
+function intercept(reason: unknown, promise: unknown): boolean | undefined {
   const scope = scopes.getStore();
   if (scope === undefined) return undefined;
-  intercepted.set(promise as object, scope);
+  const isIsolated = scope.isolates?.(reason) === true;
+  intercepted.set(promise as object, isIsolated);
   scope.onUnhandled(reason);
-  return scope;
+  return isIsolated;
 }
 
-function scopeOfEvent(event: string | symbol, [first, second]: unknown[]): Scope | undefined {
+function interceptEvent(event: string | symbol, [first, second]: unknown[]): boolean | undefined {
   if (event === 'unhandledRejection') return intercept(first, second);
   return event === 'rejectionHandled' ? intercepted.get(first as object) : undefined;
 }
@@ -79,13 +88,13 @@ function interceptRejections(): void {
   if (needsListener) {
     needsListener = false;
     process.on('unhandledRejection', (reason, promise) => {
-      if (!intercept(reason, promise) && process.listenerCount('unhandledRejection') === 1) throw reason;
+      if (intercept(reason, promise) === undefined && process.listenerCount('unhandledRejection') === 1) throw reason;
     });
   }
   const wrapper: Emit = (event, ...values) => {
-    const scope = scopeOfEvent(event, values);
-    if (event === probe || scope?.isIsolated === true) return true;
-    return emit.call(process, event, ...values) || scope !== undefined;
+    const isIsolated = interceptEvent(event, values);
+    if (event === probe || isIsolated === true) return true;
+    return emit.call(process, event, ...values) || isIsolated !== undefined;
   };
   Reflect.set(process, 'emit', wrapper);
 }

@@ -29,6 +29,8 @@ import { doubledMs } from '../../wire/backoff.ts';
 
 export interface StepSettings {
   readonly maxAttempts: number;
+  /** The program has set `maxAttempts`, so it also holds for steps that need a result. */
+  readonly isLimitChosen: boolean;
   readonly outageMs: number;
   readonly timeoutMs: number;
   readonly backoffMs: number;
@@ -62,6 +64,8 @@ type FailureKind = 'counted' | 'final' | 'postponed' | 'bug' | 'unstorable';
 const stepChannel = tracingChannel<StepEvent, StepEvent>('dtp-cluster:step');
 export const backoffMaxMsDefault = 300_000;
 const stuckAfterAttempts = 3;
+/** A step that needs a result is stuck after this many attempts. Without strict rules, a failed run gives it up then. */
+export const outcomeAttempts = 10;
 
 export const cancelledEnd: Change = { end: { error: cancelledText, isCancelled: true } };
 
@@ -73,8 +77,10 @@ export function endOf(step: Pending, end: Partial<LogRow>, mayHaveEffect?: boole
 }
 
 /** It depends only on stored fields, so it is the same after a restore. */
-export const tokenOf = (run: Run, label: string): string =>
-  hash('sha256', `${identityOfRun(run)} ${run.round} ${label}`).slice(0, 32);
+export function tokenOf(run: Run, step: Pending): string {
+  const label = step.keyName === undefined ? step.label : labelOf({ ...step, name: step.keyName });
+  return hash('sha256', `${identityOfRun(run)} ${run.round} ${label}`).slice(0, 32);
+}
 
 const serialOfStep = (run: Run, label: string): string => digest(run.serial, run.round, label);
 
@@ -88,6 +94,14 @@ export const stepExists: OwnerCheck = async ({ db, keys }, { serial, id, label =
 
 export const isCancelled = (step: Pending, stored: Run): boolean =>
   !step.isProtected && (step.cancelled !== undefined || stored.cancel === 'requested');
+
+/** A failure of the run, or of a run above it, also cancels steps. */
+export const isCancelledOnRequest = (step: Pending, { cancel, hasParentFailed }: Run): boolean =>
+  step.cancelled !== undefined && cancel !== undefined && hasParentFailed !== true;
+
+/** Whether the step can be undone only once it has returned. */
+export const needsResult = ({ kind, undo, undoOnFailure }: Pending): boolean =>
+  kind === 'step' && undo !== undefined && undoOnFailure !== true;
 
 export const backoffOf = (consumer: Consumer, { backoffMs, backoffMaxMs }: StepSettings, attempts: number): number =>
   doubledMs(backoffMs * (1 + consumer.random() / 4), attempts - 1, backoffMaxMs);
@@ -161,7 +175,7 @@ export class StepAttempt {
     const change: Changer = async (tx, stored) => {
       if (this.#isAbandoned) throw new Superseded();
       if (isCancelled(step, stored)) return cancelledEnd;
-      setOrigin(tx, tokenOf(stored, step.label), marksOf(stored));
+      setOrigin(tx, tokenOf(stored, step), marksOf(stored));
       return this.#success(await withPredictedResults(tx, await inPart('step', () => step.fn?.(tx as never))));
     };
     return this.#log.commit(step, change, {
@@ -202,15 +216,15 @@ export class StepAttempt {
   async #call(): Promise<unknown> {
     const log = this.#log;
     const { run, rows, slot, isIdReused } = log;
-    const { name, label, fn, timeoutMs = this.#settings.timeoutMs } = this.#step;
+    const { name, keyName = name, label, fn, timeoutMs = this.#settings.timeoutMs } = this.#step;
     const controller = this.#controller;
     const context: WorkflowStep = {
       // A getter, so that only the runs that use step ids leave a row behind.
       get id() {
         log.hasShownId = true;
-        return [rows.workflow, rows.id, isIdReused && identityOfRun(run), run.round, name].filter(Boolean).join('/');
+        return [rows.workflow, rows.id, isIdReused && identityOfRun(run), run.round, keyName].filter(Boolean).join('/');
       },
-      idempotencyKey: tokenOf(run, label),
+      idempotencyKey: tokenOf(run, this.#step),
       attempt: this.#record.attempts,
       get signal() {
         return controller.signal;
@@ -271,7 +285,10 @@ export class StepAttempt {
     const record = { ...this.#record, error: errorText(thrown), stack: stackOf(thrown) };
     const failures = (this.#earlier?.failures ?? 0) + Number(kind === 'counted');
     const maxAttempts = step.isUndo ? Infinity : (step.maxAttempts ?? this.#settings.maxAttempts);
-    if (!step.isUndo && (kind === 'final' || (kind === 'counted' && failures >= maxAttempts))) {
+    const isExhausted = kind === 'counted' && failures >= maxAttempts;
+    const awaitsOutcome =
+      isExhausted && this.#mustReturn && step.maxAttempts === undefined && !this.#settings.isLimitChosen;
+    if (!step.isUndo && (kind === 'final' || (isExhausted && !awaitsOutcome))) {
       // A refusal proves only that its own attempt has had no effect.
       const mayHaveEffect = !isA(thrown, PermanentError) || this.#earlier?.error !== undefined || this.#wasInterrupted;
       return () => ({ end: endOf(step, { ...record, ...codeField(thrown) }, mayHaveEffect) });
@@ -285,7 +302,15 @@ export class StepAttempt {
     );
     const delayMs = awaitsOperator ? undefined : backoffMs;
     return this.#retry(
-      { ...record, failures, lastFailure, isStuck, awaitsOperator, ...(awaitsOperator && { tookEffect: true }) },
+      {
+        ...record,
+        failures,
+        lastFailure,
+        isStuck,
+        awaitsOperator,
+        awaitsOutcome,
+        ...(awaitsOperator && { tookEffect: true }),
+      },
       delayMs,
     );
   }
@@ -293,10 +318,21 @@ export class StepAttempt {
   /** Counts no attempt. */
   #later({ delayMs, message }: RetryLater): Changer {
     return this.#retry(
-      { attempts: this.#record.attempts - 1, error: message, stack: undefined, isStuck: false, lastFailure: undefined },
+      {
+        attempts: this.#record.attempts - 1,
+        error: message,
+        stack: undefined,
+        isStuck: false,
+        awaitsOutcome: false,
+        lastFailure: undefined,
+      },
       delayMs,
       true,
     );
+  }
+
+  get #mustReturn(): boolean {
+    return this.#log.rules.isStrict && needsResult(this.#step);
   }
 
   get #wasInterrupted(): boolean {
@@ -318,6 +354,8 @@ export class StepAttempt {
       ...(this.#circumstances.isSettling && { settlingAttempts: (this.#earlier?.settlingAttempts ?? 0) + 1 }),
       ...fields,
     };
+    if (this.#mustReturn && (record.settlingAttempts ?? 0) >= outcomeAttempts) record.awaitsOutcome = true;
+    if (record.awaitsOutcome === true) record.isStuck = true;
     // A stuck step is retried without end, and a delay beyond any backoff is like a sleep. `worker.idle()` waits for neither.
     const isAwaited = record.isStuck !== true && (delayMs ?? 0) <= longestRetryMs(this.#settings);
     return async (tx) => {

@@ -4,7 +4,7 @@ import { peek, statusPage } from '../status-page.ts';
 import type { Found, RunSource, StatusPage, StatusPageOptions } from '../status-page.ts';
 import type { Handle } from '../../data/handle.ts';
 import { outlineOf, type Named } from './requests.ts';
-import { entryOf, labelOf, RunRows, runStatuses, unfinishedStatuses, whyStuck } from './rows.ts';
+import { entryOf, labelOf, RunRows, runStatuses, unfinishedStatuses, versionOf, whyStuck } from './rows.ts';
 import type { OpenStep, Run, RunName, StoredResult } from './rows.ts';
 
 export interface RunSummary extends RunName {
@@ -47,7 +47,7 @@ export function summaryOf({ workflow, id }: RunName, run: Run): RunSummary {
     id,
     status: entryOf(run).status,
     ...(run.cancel && { cancelled: true }),
-    version: run.version ?? null,
+    version: versionOf(run) ?? null,
     startedAt: new Date(run.startMs),
     waitsFor: open.map(labelOf),
     error: whyStuck(run) ?? open.find(({ error }) => error !== undefined)?.error ?? null,

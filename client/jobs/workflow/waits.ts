@@ -7,7 +7,7 @@ import { checkFields } from '../queue/unknown-fields.ts';
 import type { Transaction } from '../../transaction-api.ts';
 import type { Change, Log } from './log.ts';
 import type { Pending, Replay } from './replay.ts';
-import { cancelChild, createIfFree, createRun, encodeSignal, type NewRun } from './requests.ts';
+import { cancelChild, createIfFree, createRun, encodeSignal, requestCancel, type NewRun } from './requests.ts';
 import {
   childChannelOf,
   labelOf,
@@ -22,7 +22,7 @@ import {
   type RunName,
   type SignalRow,
 } from './rows.ts';
-import { cancelledEnd, endOf, isCancelled, tokenOf } from './steps.ts';
+import { cancelledEnd, endOf, isCancelled, isCancelledOnRequest, tokenOf } from './steps.ts';
 import { dueAfter } from './time.ts';
 import { cancelledText, type Workflow } from './workflow.ts';
 
@@ -138,12 +138,14 @@ export class Waits {
     return this.#log.commit(steps[0] ?? null, async (tx, stored) => {
       const open: OpenStep[] = [];
       const ends: [Pending, Partial<LogRow>][] = [];
+      const byFailure = !steps.some((step) => isCancelledOnRequest(step, stored));
       for (const step of steps) {
         const record = stored.open[step.label];
         if (record?.child === undefined) ends.push([step, this.#cancelledRow(step, record)]);
         else if (record.isChildCancelled !== true) open.push({ ...record, isChildCancelled: true });
       }
-      await Promise.all(open.flatMap(({ child }) => (child ? [cancelChild(tx, this.#log.rows, child)] : [])));
+      const tell: typeof requestCancel = (within, rows, run) => requestCancel(within, rows, run, byFailure);
+      await Promise.all(open.flatMap(({ child }) => (child ? [cancelChild(tx, this.#log.rows, child, tell)] : [])));
       return { open, ends };
     });
   }
@@ -171,7 +173,7 @@ export class Waits {
           ends.push([step, { error, code: 'duplicate-run' }]);
           continue;
         }
-        const isDirect = this.#definition.cancellation === 'lasting' && step.isProtected !== true;
+        const isDirect = this.#log.rules.cancellationLasts && step.isProtected !== true;
         open.push({
           ...nameFields(step),
           startMs: this.#log.nowMs,
@@ -187,7 +189,7 @@ export class Waits {
   async #prepareChild(tx: Transaction, stored: Run, step: Pending): Promise<ChildStart> {
     const { rows, consumer } = this.#log;
     const call = step.child as ChildStart['call'];
-    const origin = { identity: tokenOf(stored, step.label), mayRepeat: marksOf(stored).mayRepeat };
+    const origin = { identity: tokenOf(stored, step), mayRepeat: marksOf(stored).mayRepeat };
     const serial = origin.identity.slice(0, childSerialLength);
     const child = { workflow: call.workflow, id: call.id ?? `${shortened(rows.id, 64)}/${serial}` };
     const childRows = new RunRows(rows.router, child);

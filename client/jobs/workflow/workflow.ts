@@ -26,7 +26,7 @@ export interface StepOptions<Argument, Result> {
   undo?: ((argument: Argument, result: Result | undefined) => unknown) | undefined;
   /** Also undo the step if it failed, because it may have taken effect. A failed transaction has not, and is never undone. */
   undoOnFailure?: boolean | undefined;
-  /** By default that of the worker. */
+  /** By default that of the worker. If that is not set either, a step whose undo needs its result has no limit. */
   maxAttempts?: number | undefined;
   /** For one attempt. By default that of the worker, or for a transaction that of the database handle. */
   timeoutMs?: number | undefined;
@@ -43,7 +43,10 @@ interface UndoOnSuccess<Argument, Result> extends Omit<StepOptions<Argument, Res
 export interface ChildOptions<Result> {
   /** The child's id. If a run has it, the call fails with the code `duplicate-run`. By default a new id. */
   id?: string | undefined;
-  /** Runs if the parent compensates after the child has completed. The child's own undos do not run then. */
+  /**
+   * Runs if the parent compensates after the child has completed. The child's own undos do not run then, so if it has any, the parent
+   * is stuck without this.
+   */
   undo?: ((step: WorkflowStep, result: Result) => unknown) | undefined;
 }
 
@@ -86,6 +89,13 @@ export interface WorkflowContext<Signals = AnySignals, Input = unknown> {
   /** The calls on `wf` inside `fn` go on although the run is cancelled or has failed. Only a termination ends them. */
   cleanup<R>(fn: () => R | PromiseLike<R>): Promise<R>;
   /**
+   * Runs the functions side by side, and resolves to their results. Each numbers its own steps, so their idempotency keys do not depend
+   * on timing. If one fails, it rejects, and the others are stopped like the losers of `race`.
+   */
+  all<const Branches extends readonly (() => unknown)[]>(
+    branches: Branches,
+  ): Promise<{ -readonly [I in keyof Branches]: Awaited<ReturnType<Branches[I]>> }>;
+  /**
    * Runs the functions side by side, and settles like the first that ends. The waits and later calls of the others reject with
    * `WorkflowCancelled`, so they take no further signal and can clean up.
    */
@@ -127,15 +137,15 @@ export interface WorkflowOptions<Input = unknown, Output = Input, Signals = AnyS
   /** How long the result and the log of a finished run are kept. By default seven days. */
   keepResultMs?: number | undefined;
   /**
-   * With `lasting`, a cancelled run always compensates, and all its calls outside `wf.cleanup` reject. With `once`, the default,
-   * a cancellation is one rejection, and a function that catches it continues.
+   * With `lasting`, the default, a cancelled run always compensates, and all its calls outside `wf.cleanup` reject. With `once`,
+   * a cancellation is one rejection, and a function that catches it continues. A run that has begun never changes to `once`.
    */
   cancellation?: 'lasting' | 'once' | undefined;
   /** Keeps the rejections of runs from your `unhandledRejection` listener. Set it if that listener ends the process. */
   isolateRejections?: boolean | undefined;
   /**
    * When the function ends, the waits and later calls of its other branches reject with `WorkflowCancelled`, so that they can clean up.
-   * By default, such a branch never continues.
+   * By default true. With false, such a branch never continues.
    */
   stopBranches?: boolean | undefined;
 }
@@ -151,8 +161,6 @@ export interface Workflow<Input = unknown, Result = unknown, Signals = unknown> 
   readonly keepResultMs: number;
   /** The option of this name that `workflow` was given. */
   readonly cancellation?: 'lasting' | 'once';
-  /** @internal `once` was chosen, and is not just the default. */
-  readonly catchesCancellation?: true;
   /** The option of this name that `workflow` was given. */
   readonly isolateRejections?: boolean;
   /** The option of this name that `workflow` was given. */
@@ -183,7 +191,7 @@ export class StepFailed extends Error {
 
 export const cancelledText = 'The run was cancelled.';
 
-/** Rejects the waits or the next step of a cancelled run. Uncaught, it makes the run compensate. */
+/** Rejects the waits and later calls of a cancelled run, or of a branch that was stopped. Uncaught, it makes the run compensate. */
 export class WorkflowCancelled extends Error {
   static {
     sameInAllCopies(this, 'WorkflowCancelled');
@@ -232,8 +240,8 @@ export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
     },
     'the options of workflow',
   );
-  const { schema, signals, cancellation = 'once' } = options;
-  if (cancellation !== 'lasting' && cancellation !== 'once')
+  const { schema, signals, cancellation } = options;
+  if (cancellation !== undefined && cancellation !== 'lasting' && cancellation !== 'once')
     throw invalid('cancellation', 'lasting or once', cancellation);
   const channels = Object.entries<Schema>(signals ?? {}).map(
     ([channel, each]) => [channel, new Validator(channel, each)] as const,
@@ -241,8 +249,7 @@ export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
   return {
     name,
     fn,
-    cancellation,
-    ...(options.cancellation === 'once' && { catchesCancellation: true }),
+    ...(cancellation && { cancellation }),
     isolateRejections: flagOf('isolateRejections', options.isolateRejections),
     ...(options.stopBranches !== undefined && { stopBranches: flagOf('stopBranches', options.stopBranches) }),
     ...unknownFieldsOf(options),

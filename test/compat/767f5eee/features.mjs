@@ -52,7 +52,8 @@ const errand = dtp.workflow(
       return wf.step('go on', () => error instanceof dtp.WorkflowCancelled);
     }
   },
-  { version: 2, keepResultMs: 3_600_000 },
+  // The upgrade step for a function that goes on after its cancellation.
+  { version: 2, keepResultMs: 3_600_000, cancellation: 'once' },
 );
 const workers = [errand, double].map((each) => db.runWorkflow(each, quiet));
 for (const id of ['call', 'fail', 'catch']) await db.transaction((tx) => tx.startWorkflow(errand, id, { id }));

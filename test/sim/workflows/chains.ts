@@ -105,7 +105,7 @@ export class ChainWorkers {
         await wf.step('pay', (step) => this.#pay(effectOf(task, undone), step.idempotencyKey, step.id));
         const next = nextOf(task, undone);
         if (next?.links[0].kind === 'child') {
-          await wf.call('next', this.#run, next, { id: idOf(next) }).catch((error: unknown) => {
+          await wf.call('next', this.#run, next, { id: idOf(next), undo() {} }).catch((error: unknown) => {
             if (!(error instanceof StepFailed)) throw error;
           });
         } else if (next?.links[0].start === 'retried') await wf.step('next', (step) => this.#retry(next, step.attempt));

@@ -1,5 +1,5 @@
 /**
- * Runs that catch every error get a lasting cancellation, a termination, both or a failure at a random moment, while their workers are
+ * Runs that catch every error get a cancellation, a termination, both or a failure at a random moment, while their workers are
  * stopped, killed and paused. Even seeds have three nodes and random faults. In the others, a worker that has stopped has handed over its
  * runs. Only the left branch undoes the steps that have failed.
  */
@@ -8,14 +8,7 @@ import { DtpError, PermanentError, workflow } from '../../../client/index.ts';
 import type { Database, Transaction, Worker, Workflow, WorkflowContext } from '../../../client/index.ts';
 import { simulate, type Simulation } from '../../../node/testing/index.ts';
 
-const settings = {
-  concurrency: 4,
-  leaseMs: 1_000,
-  backoffMs: 20,
-  backoffMaxMs: 300,
-  maxAttempts: Infinity,
-  onError() {},
-};
+const settings = { concurrency: 4, leaseMs: 1_000, backoffMs: 20, backoffMaxMs: 300, onError() {} };
 const branches = ['left', 'right'];
 const fates = [
   'cancelled',
@@ -92,9 +85,7 @@ class Endings {
     };
     const fail = (wf: WorkflowContext): Promise<never> =>
       wf.receive('fail').then(() => Promise.reject(new PermanentError('no')));
-    return workflow('trip', (wf) => Promise.all([fail(wf), ...branches.map((branch) => travel(wf, branch))]), {
-      cancellation: 'lasting',
-    });
+    return workflow('trip', (wf) => wf.all([() => fail(wf), ...branches.map((branch) => () => travel(wf, branch))]));
   }
 
   async #addWorker(): Promise<{ name: string; db: Database; worker: Worker; state: { isDead: boolean } }> {
@@ -173,6 +164,7 @@ class Endings {
         `${fate}: a later transaction step committed`,
       );
     const possibleUndos = ('possibleUndos' in result && result.possibleUndos) || [];
+    if (fate === 'failed') assert.deepEqual(possibleUndos, [], 'a failed run has given up a step with an undo');
     const owed = [...(isTerminated ? result.owedUndos : []), ...possibleUndos];
     for (const name of isTerminated ? [] : possibleUndos)
       assert.ok(name.includes('right') && !undone.has(name), `${fate}: ${name} is owed although it is undone`);

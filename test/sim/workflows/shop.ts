@@ -48,7 +48,7 @@ export interface Process {
   readonly isDead: () => boolean;
 }
 
-/** Version 1 has a bug. Version 2 corrects it, and adds a first step. */
+/** Version 1 has a bug, and lacks the undo of its child. Version 2 corrects both, and adds a first step. */
 export function definitions(
   { sleep, random, now }: Simulation,
   outside: Outside,
@@ -80,6 +80,18 @@ export function definitions(
     await note(tx, id, amount > 0 ? 'pay' : 'undo pay');
   };
 
+  /** Each race that the sleep wins leaves a receive behind, which must not take the signal. */
+  const impatiently = async (wf: WorkflowContext): Promise<unknown> =>
+    (await wf.race([() => wf.receive('approval'), () => wf.sleep('patience', 200)])) ?? impatiently(wf);
+  /** The branches use the same names, and timing decides which bills first. */
+  const bill = (wf: WorkflowContext, item: string) => async (): Promise<void> => {
+    await wf.step('price', call('price', 100));
+    await wf.step('bill', (step) => {
+      outside.same(`the key of the bill for ${item} in ${wf.id}`, step.idempotencyKey);
+      return call('bill', 20)(step);
+    });
+  };
+
   const parcel = workflow('parcel', async (wf, id: string) => {
     await noted(wf, id, 'pack');
     const sinceMs = await wf.step('before', now);
@@ -100,7 +112,8 @@ export function definitions(
       const signals: unknown[] = [];
       while (signals.length < 3) {
         outside.same(`wait ${signals.length} of ${id}`, true);
-        signals.push(await wf.receive('approval', { timeoutMs: fate === 'unapproved' ? 500 : Infinity }));
+        const timeoutMs = fate === 'unapproved' ? 500 : Infinity;
+        signals.push(await (signals.length === 1 ? impatiently(wf) : wf.receive('approval', { timeoutMs })));
         if (signals.includes(undefined)) throw new PermanentError('unapproved');
       }
       await noted(wf, id, `got ${signals.join()}`);
@@ -108,7 +121,9 @@ export function definitions(
         outside.same('the bug', true);
         throw new TypeError('a bug');
       }
-      const sleptMs = await wf.call('parcel', parcel, `parcel of ${id}`);
+      await wf.all([bill(wf, 'tea'), bill(wf, 'cup')]);
+      const undo = version < 2 ? undefined : call('recall', 20, () => outside.seats.set(`parcel of ${id}`, 'released'));
+      const sleptMs = await wf.call('parcel', parcel, `parcel of ${id}`, { undo });
       await Promise.all([
         wf.step('seat', hold, { undo: release, undoOnFailure: true }),
         wf.step('card', () => (fate === 'declined' ? Promise.reject(new PermanentError('declined')) : null)),

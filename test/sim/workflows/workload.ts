@@ -222,6 +222,7 @@ class Shop {
         packed,
         paid: cluster.database('billing').get(fate) ?? 0,
         hasSeat: this.#outside.seats.get(`order/${fate}/seat`) === 'held',
+        isRecalled: this.#outside.seats.has(`parcel of ${fate}`),
       },
       {
         fate,
@@ -230,6 +231,7 @@ class Shop {
         packed: hasParcel ? ['pack'] : packed.length === 0 ? [] : ['pack', 'undo pack'],
         paid: Number(ships),
         hasSeat: ships,
+        isRecalled: hasParcel === true && !ships,
       },
     );
     // Clocks count whole milliseconds.

@@ -166,21 +166,47 @@ describe('a saga', () => {
       expect(log).toEqual(['flight', 'hotel', 'undo car', ...undone]);
     }));
 
-  it('compensates when an action kills its worker every time', () =>
+  it.each([
+    [{ maxLostLeases: 5 }, { status: 'compensated', failedStep: 'car', possibleUndos: ['car'] }, undone],
+    [{}, { status: 'completed' }, []],
+  ])('ends with the options %o when an action kills its worker seven times', (options, expected, compensations) =>
     scenario(async ({ db, cluster }) => {
       const log = [];
+      let kills = 0;
       const startWorker = async () => {
         const own = await cluster.connect();
-        own.runSaga(trip(log, { car: { action: () => own.close().then(startWorker) } }), { leaseMs: 500, ...quiet });
+        const action = () => (kills++ < 7 ? own.close().then(startWorker) : null);
+        own.runSaga(trip(log, { car: { action } }), { leaseMs: 500, ...quiet, ...options });
       };
       await startWorker();
-      expect(await db.sagaResult('trip', await start(db, trip(log)))).toMatchObject({
-        status: 'compensated',
-        failedStep: 'car',
-        possibleUndos: ['car'],
-      });
-      expect(log).toEqual(['flight', 'hotel', ...undone]);
+      expect(await db.sagaResult('trip', await start(db, trip(log)))).toMatchObject(expected);
+      expect(log).toEqual(['flight', 'hotel', ...compensations]);
+    }),
+  );
+
+  it('is stuck after ten lost answers of an action with a compensation, and goes on trying', () =>
+    scenario(async ({ db, until }) => {
+      const booking = trip([], { car: { action: ({ attempt }) => (attempt < 15 ? lost() : 'receipt') } });
+      db.runSaga(booking, { ...quiet, backoffMaxMs: 500 });
+      const id = await start(db, booking);
+      await until(async () => (await collect(db.unfinishedSagas()))[0].status === 'stuck');
+      expect(await collect(db.unfinishedSagas())).toMatchObject([{ step: 'car', failures: 10 }]);
+      expect(await db.sagaResult(booking, id)).toMatchObject({ results: { car: 'receipt' } });
     }));
+
+  it.each([
+    ['has no compensation', { action: lost, compensate: undefined }],
+    ['is compensated on failure', { action: lost, compensateOnFailure: true }],
+    ['has a limit', { action: lost, maxAttempts: 10 }],
+    ['crosses a bound', { action: (step) => step.done((tx) => tx.add('cars', -1, { min: 0 })) }],
+  ])('gives up an action that %s', (_what, car) =>
+    scenario(async ({ db }) => {
+      const booking = trip([], { car });
+      db.runSaga(booking, { ...quiet, backoffMs: 1 });
+      const result = await db.sagaResult(booking, await start(db, booking), { timeoutMs: 20_000 });
+      expect(result).toMatchObject({ status: 'compensated', failedStep: 'car' });
+    }),
+  );
 
   it('keeps the steps that it started with', () =>
     scenario(async ({ db, sleep }) => {

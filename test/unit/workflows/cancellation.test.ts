@@ -1,11 +1,11 @@
 /** Which steps still run after a cancellation, a failure or a termination. */
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { PermanentError, RetryLater, workflow } from '../../../client/index.ts';
 import { runEndings } from '../../sim/workflows/endings.ts';
 import { collect, forever, quiet, upTo } from '../queues/helpers.ts';
 import { compensated, completed, dayMs, raise, withRun } from './helpers.ts';
 
-const lasting = { cancellation: 'lasting' } as const;
+const once = { cancellation: 'once' } as const;
 
 function recorder() {
   const calls: string[] = [];
@@ -117,7 +117,7 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
           'w',
           (wf) =>
             Promise.all([
-              wf.step('endless', raise(new Error('down')), { maxAttempts: Infinity, undo: note('needless') }),
+              wf.step('endless', raise(new Error('down')), { maxAttempts: Infinity }),
               wf.transaction('buggy', raise(new TypeError('typo'))),
               wf.step('post', () => new Response(), { undo: note('retract') }),
               wf.sleep('nap', 500).then(raise(new PermanentError('no'))),
@@ -125,7 +125,7 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
           { cancellation },
         ),
       );
-      expect(await result()).toEqual({ ...compensated('no'), possibleUndos: ['endless'] });
+      expect(await result()).toEqual(compensated('no'));
       expect(calls).toEqual(['retract']);
     }));
 
@@ -159,40 +159,35 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
     }));
 });
 
-it.each([undefined, 'once'])('says that a run has completed despite its cancellation: %s', (cancellation) =>
+it('says that a run has completed despite its single cancellation', () =>
   withRun(async ({ launch, reaches, cancel, result }) => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-    onTestFinished(() => warn.mockRestore());
-    await launch(workflow('w', (wf) => wf.receive('never').catch(() => 'caught'), { cancellation }));
+    await launch(workflow('w', (wf) => wf.receive('never').catch(() => 'caught'), once));
     await reaches('waiting');
     await cancel();
     expect(await result()).toEqual({ ...completed('caught'), cancelled: true });
     expect(await reaches('completed')).toMatchObject({ cancelled: true });
-    expect(warn.mock.calls.map(([text]) => text.includes("'lasting'"))).toEqual(cancellation ? [] : [true]);
-  }),
-);
+  }));
 
 it.each([
-  ['waits again', 1, (wf) => wf.step('bill', () => {}).then(() => wf.sleep('day', dayMs))],
-  ['restarts', 1, (wf) => wf.restart(null)],
-  ['waits in its cleanup', 0, (wf) => wf.cleanup(() => wf.sleep('day', dayMs))],
-  ['cleans up and compensates', 0, (wf, error) => wf.step('free', () => {}).then(() => Promise.reject(error))],
-])('a run that catches its cancellation and %s causes %i warnings', (_how, count, rest) =>
-  withRun(async ({ launch, reaches, cancel, sleep }) => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-    onTestFinished(() => warn.mockRestore());
-    await launch(workflow('w', (wf) => wf.receive('never').catch((error) => rest(wf, error))));
+  [undefined, 'once', 'compensated'],
+  ['once', undefined, 'completed'],
+  ['once', 'lasting', 'compensated'],
+] as const)('a run that began with cancellation: %s and goes on with %s is %s', (first, second, status) =>
+  withRun(async ({ launch, work, reaches, cancel, result }) => {
+    const fn = (wf) => wf.receive('never').catch(() => 'caught');
+    const worker = await launch(workflow('w', fn, { cancellation: first }));
     await reaches('waiting');
+    await worker.stop();
     await cancel();
-    await sleep(1_000);
-    expect(warn.mock.calls.map(([text]) => text)).toEqual(Array(count).fill(expect.stringContaining("'lasting'")));
+    work(workflow('w', fn, { cancellation: second }));
+    expect((await result()).status).toBe(status);
   }),
 );
 
 it('passes a second cancellation to a child that waits in its cleanup', () =>
   withRun(async ({ launch, work, cancel, result, sleep }) => {
-    work(workflow('child', (wf) => wf.receive('first').finally(() => wf.receive('second'))));
-    await launch(workflow('w', (wf) => wf.call('c', 'child', null)));
+    work(workflow('child', (wf) => wf.receive('first').finally(() => wf.receive('second')), once));
+    await launch(workflow('w', (wf) => wf.call('c', 'child', null), once));
     await sleep(500).then(cancel);
     await sleep(500).then(cancel);
     expect(await result()).toEqual(compensated());
@@ -212,15 +207,11 @@ it.each([
   withRun(async ({ launch, reaches, cancel, result }) => {
     const { calls, note } = recorder();
     await launch(
-      workflow(
-        'w',
-        async (wf) => {
-          await wf.step('charge', () => 1, { undo: note('refund') });
-          await wf.receive('never').catch(() => {});
-          return rest(wf, note('forward'));
-        },
-        lasting,
-      ),
+      workflow('w', async (wf) => {
+        await wf.step('charge', () => 1, { undo: note('refund') });
+        await wf.receive('never').catch(() => {});
+        return rest(wf, note('forward'));
+      }),
     );
     await reaches('waiting');
     await cancel();
@@ -233,25 +224,21 @@ it('cleans up the other branches of a failed run, through waits, retries and can
   withRun(async ({ launch, cancel, result, sleep }) => {
     const { calls, note } = recorder();
     await launch(
-      workflow(
-        'w',
-        (wf) => {
-          const cleanUp = (name: string) => () =>
-            wf.cleanup(async () => {
-              await wf.sleep(name, 1_000);
-              await wf.step(name, ({ attempt }) => (attempt < 3 ? Promise.reject(new Error('down')) : note(name)()));
-            });
-          return Promise.all([
-            wf.receive('never').finally(cleanUp('waiter')),
-            wf
-              .step('slow', () => sleep(300))
-              .then(() => wf.step('next', note('next')))
-              .finally(cleanUp('worker')),
-            wf.step('card', raise(new PermanentError('no'))),
-          ]);
-        },
-        lasting,
-      ),
+      workflow('w', (wf) => {
+        const cleanUp = (name: string) => () =>
+          wf.cleanup(async () => {
+            await wf.sleep(name, 1_000);
+            await wf.step(name, ({ attempt }) => (attempt < 3 ? Promise.reject(new Error('down')) : note(name)()));
+          });
+        return Promise.all([
+          wf.sleep('long', dayMs).finally(cleanUp('waiter')),
+          wf
+            .step('slow', () => sleep(300))
+            .then(() => wf.step('next', note('next')))
+            .finally(cleanUp('worker')),
+          wf.step('card', raise(new PermanentError('no'))),
+        ]);
+      }),
     );
     await sleep(700).then(cancel);
     expect(await result()).toEqual(compensated('no'));
@@ -263,7 +250,7 @@ it.each([
   ['awaits something else', forever],
 ])('is stuck until its termination if its cleanup %s', (_what, cleanUp) =>
   withRun(async ({ db, launch, reaches, cancel, result }) => {
-    await launch(workflow('w', (wf) => wf.receive('never').finally(() => wf.cleanup(cleanUp)), lasting));
+    await launch(workflow('w', (wf) => wf.receive('never').finally(() => wf.cleanup(cleanUp))));
     await reaches('waiting');
     await cancel();
     await reaches('stuck');
@@ -328,13 +315,11 @@ it('cancels children and their children without their parents, but only once and
         await wf.step('tidy', note(`tidy ${name}`));
       }
     };
-    const middle = workflow('middle', (wf) => wf.call('c', 'leaf', 'order'), lasting);
-    const top = workflow(
-      'w',
-      (wf) => Promise.all([wf.call('a', middle, null), wf.cleanup(() => wf.call('b', 'leaf', 'notice'))]),
-      lasting,
+    const middle = workflow('middle', (wf) => wf.call('c', 'leaf', 'order'));
+    const top = workflow('w', (wf) =>
+      Promise.all([wf.call('a', middle, null), wf.cleanup(() => wf.call('b', 'leaf', 'notice'))]),
     );
-    work(workflow('leaf', ship));
+    work(workflow('leaf', ship, once));
     work(middle);
     await launch(top);
     await sleep(500);

@@ -116,7 +116,7 @@ it('warns of a name whose order depends on timing, and of no other', () =>
         async (wf) => {
           const step = (name: string) => wf.step(name, () => 1);
           for (let i = 0; i < 2; i++) await Promise.all([step('a').then(() => step('b')), wf.sleep('c', 100)]);
-          void wf.receive('never');
+          void wf.sleep('never', Infinity);
           for (let i = 0; i < 2; i++) await Promise.all([step('d'), step('d')]);
           await Promise.all(upTo(3).map(() => step('look up').then(() => step('pay'))));
         },

@@ -63,13 +63,17 @@ it.each([0, 500])('runs the whole cleanup if a parallel step ends %i ms after th
   withRun(async ({ launch, cancel, result, sleep }) => {
     const calls: string[] = [];
     await launch(
-      workflow('w', async (wf) => {
-        try {
-          await Promise.all([wf.step('s', () => cancel().then(() => sleep(ms))), wf.receive('never')]);
-        } finally {
-          for (const name of ['a', 'b']) await wf.step(name, () => (calls.push(name), sleep(1_000)));
-        }
-      }),
+      workflow(
+        'w',
+        async (wf) => {
+          try {
+            await Promise.all([wf.step('s', () => cancel().then(() => sleep(ms))), wf.receive('never')]);
+          } finally {
+            for (const name of ['a', 'b']) await wf.step(name, () => (calls.push(name), sleep(1_000)));
+          }
+        },
+        { cancellation: 'once' },
+      ),
     );
     expect([await result(), calls]).toEqual([compensated(), ['a', 'b']]);
   }),

@@ -16,6 +16,7 @@ it('survives the rejections of a run, but hides no other rejection', () => {
       void Promise.reject(new Error('early'));
       void sleep(1).then(() => Promise.reject(new Error('late')));
       const helper = wf.step('a', () => void Promise.reject(new Error('floating'))).then(() => { throw new PermanentError('no'); });
+      void wf.sleep('forgotten', Infinity).then(() => {});
       await wf.step('b', () => sleep(50));
       await wf.sleep('replay', 50);
       await helper;
@@ -25,7 +26,7 @@ it('survives the rejections of a run, but hides no other rejection', () => {
       if (name !== 'unheard') process.on('unhandledRejection', (error) => heard.add(error.message));
       db.runWorkflow(workflow(name, fn, { isolateRejections: name === 'isolated' }), { onError: (error) => errors.add(error.message) });
       const { status } = await db.workflowResult(name, await db.transaction((tx) => tx.startWorkflow(name, null)));
-      console.log(status, ...[...errors].sort(), heard.has('no'));
+      console.log(status, ...[...errors].sort(), heard.has('no'), heard.has('The run was cancelled.'));
       errors.clear();
     }
     process.removeAllListeners('unhandledRejection');
@@ -36,7 +37,7 @@ it('survives the rejections of a run, but hides no other rejection', () => {
   });
   expect(ended).toMatchObject({
     status: 1,
-    stdout: [false, true, false].map((isHeard) => `compensated early floating late ${isHeard}\n`).join(''),
+    stdout: [false, true, false].map((isHeard) => `compensated early floating late ${isHeard} false\n`).join(''),
     stderr: expect.stringContaining('Error: foreign'),
   });
   expect(ended.stderr).not.toContain('Warning');

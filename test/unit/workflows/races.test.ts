@@ -1,7 +1,7 @@
-/** The loser of `wf.race` takes no signal. That of `Promise.race` can. */
+/** The loser of `wf.race` takes no signal. A run in which that of `Promise.race` could is stuck. */
 import { expect, it } from 'vitest';
-import { workflow } from '../../../client/index.ts';
-import { compensated, completed, warningsOf, withRun } from './helpers.ts';
+import { PermanentError, workflow } from '../../../client/index.ts';
+import { compensated, completed, raise, warningsOf, withRun } from './helpers.ts';
 
 const limit = (wf) => wf.sleep('limit', 10);
 const pause = (wf) => wf.sleep('pause', 1_000);
@@ -10,6 +10,10 @@ const helper = async (wf) => ({ value: await wf.receive('x') });
 const race = (wf) => wf.race([() => helper(wf), () => limit(wf)]);
 const plain = (wf) => Promise.race([helper(wf), limit(wf)]);
 const ask = (wf) => wf.step('ask', () => {});
+const twoSteps = (wf) => ask(wf).then(() => ask(wf));
+const other = (wf) => wf.receive('y', { timeoutMs: 2_000 });
+const refuse = (wf) => wf.step('refuse', raise(new PermanentError('no')));
+const tidy = (wf, fn) => helper(wf).finally(() => wf.cleanup(() => fn(wf)));
 const twice = (first) => (wf) =>
   first(wf)
     .then(() => next(wf))
@@ -32,14 +36,30 @@ it.each([
   ['a nested wf.race', 1, (wf) => wf.race([() => wf.race([() => helper(wf)]), () => 0]).then(() => next(wf))],
   ['wf.race in a cleanup', 1, (wf) => wf.cleanup(() => race(wf)).then(() => next(wf))],
   ['a loser that is awaited', 1, keeping((_wf, answer) => answer)],
-  ['a loser that wins later', 1, keeping((wf, answer) => Promise.race([answer, pause(wf)]))],
+  ['Promise.race and a restart at once', 1, (wf, again) => (again ? next(wf) : plain(wf).then(() => wf.restart(true)))],
+  ['wf.all with steps', 1, twice((wf) => wf.all([() => helper(wf), () => ask(wf).then(() => pause(wf))]))],
+  ['two wf.all at once', 1, twice((wf) => Promise.all([helper, twoSteps].map((fn) => wf.all([() => fn(wf)]))))],
+  [
+    'a wf.all that fails',
+    1,
+    (wf) => wf.all([() => helper(wf), () => refuse(wf)]).catch(() => pause(wf).then(() => next(wf))),
+  ],
+  ['a loser that cleans up', 1, (wf) => wf.race([() => tidy(wf, twoSteps), () => limit(wf)]).then(() => next(wf))],
+  [
+    'a loser whose cleanup receives',
+    1,
+    (wf) =>
+      wf
+        .race([() => tidy(wf, other), () => limit(wf)])
+        .then(() => pause(wf))
+        .then(() => next(wf)),
+  ],
   ['Promise.all', 1, twice((wf) => Promise.all([helper(wf), pause(wf)]))],
-  ['Promise.all with steps', 1, twice((wf) => Promise.all([helper(wf), ask(wf).then(() => pause(wf))]))],
   ['two receives at once', 1, twice((wf) => Promise.all([helper(wf), next(wf)]))],
   [
     'two branches on one channel',
     1,
-    twice((wf) => Promise.all([helper, next].map((fn) => ask(wf).then(() => fn(wf))))),
+    twice((wf) => wf.all([helper, next].map((fn) => () => ask(wf).then(() => fn(wf))))),
   ],
   [
     'wf.race that collects signals',
@@ -58,48 +78,61 @@ it.each([
     undefined,
     (wf) => wf.race([() => helper(wf).then(() => pause(wf)), () => pause(wf)]).then(() => next(wf)),
   ],
-  [
-    'a race by hand',
-    undefined,
-    (wf) =>
-      new Promise((end) => [ask(wf).then(() => helper(wf)), limit(wf)].map((each) => each.then(end))).then(() =>
-        next(wf),
-      ),
-  ],
-  ['Promise.race', undefined, (wf) => plain(wf).then(() => next(wf))],
-  [
-    'Promise.race and a pause',
-    undefined,
-    (wf) =>
-      plain(wf)
-        .then(() => pause(wf))
-        .then(() => next(wf)),
-  ],
-  ['Promise.race and a restart', undefined, restarting(plain)],
-  ['Promise.any', undefined, (wf) => Promise.any(new Set([wf.receive('x'), ask(wf)])).then(() => next(wf))],
 ])('after %s, a late signal gives %s', (_what, value, fn) =>
   withRun(async ({ db, launch, sleep, send, result }) => {
     warningsOf(db);
-    await launch(workflow('w', fn, { stopBranches: false }));
+    await launch(workflow('w', fn));
     await sleep(600).then(() => send('x', 1));
     expect(await result()).toEqual(completed(value));
   }),
 );
 
 it.each([
-  ['Promise.race', (wf) => plain(wf).then(() => next(wf)), [expect.stringContaining('open on the channel x')]],
-  ['wf.race', (wf) => race(wf).then(() => next(wf)), []],
-  ['one receive after another', (wf) => next(wf).then(() => next(wf)), []],
-  ['Promise.all', (wf) => Promise.all([next(wf), next(wf)]), []],
-  ['two channels', (wf) => Promise.all([next(wf), wf.receive('y', { timeoutMs: 10 })]), []],
-])('warns only of two open receives on one channel: %s', (_what, fn, expected) =>
-  withRun(async ({ db, launch, result }) => {
-    const warnings = warningsOf(db);
-    await launch(workflow('w', fn, { stopBranches: false }));
-    await result();
-    expect(warnings).toEqual(expected);
+  ['Promise.race', plain],
+  ['Promise.any', (wf) => Promise.any(new Set([wf.receive('x'), ask(wf)]))],
+  ['a race by hand', (wf) => new Promise((end) => [helper(wf), limit(wf)].map((each) => each.then(end)))],
+  ['Promise.all with two steps in a row', (wf) => Promise.all([helper(wf), twoSteps(wf)])],
+  ['a listener in the background', (wf) => (void helper(wf), ask(wf))],
+  ['Promise.race around wf.race', (wf) => Promise.race([wf.race([() => helper(wf)]), limit(wf)])],
+  ['Promise.race before wf.all', (wf) => plain(wf).then(() => wf.all([() => pause(wf)]))],
+  ['Promise.race before a cleanup', (wf) => plain(wf).finally(() => wf.cleanup(() => pause(wf)))],
+  ['Promise.race in a cleanup', (wf) => wf.cleanup(() => plain(wf))],
+  ['Promise.race in a winner', (wf) => wf.race([() => plain(wf)])],
+  ['Promise.race in a branch that ends early', (wf) => wf.all([() => plain(wf), () => pause(wf)])],
+])('after %s, the run is stuck and keeps its signal', (_what, first) =>
+  withRun(async ({ launch, sleep, send, reaches }) => {
+    await launch(workflow('w', (wf) => first(wf).then(() => pause(wf))));
+    await sleep(600).then(() => send('x', 1));
+    await sleep(2_000);
+    expect(await reaches('stuck')).toMatchObject({
+      unreadSignals: 1,
+      error: expect.stringMatching(/wf\.race.*wf\.all/),
+    });
   }),
 );
+
+it.each([
+  ['wf.race', plain, race],
+  ['wf.all', (wf) => Promise.all([helper(wf), twoSteps(wf)]), (wf) => wf.all([() => helper(wf), () => twoSteps(wf)])],
+])('continues such a run when %s is deployed', (_what, before, after) =>
+  withRun(async ({ launch, work, send, reaches, result }) => {
+    const definition = (first) => workflow('w', async (wf) => (await first(wf))?.[0].value ?? next(wf));
+    const worker = await launch(definition(before));
+    await reaches('stuck');
+    await send('x', 1);
+    await worker.stop();
+    work(definition(after));
+    expect(await result()).toEqual(completed(1));
+  }),
+);
+
+it('lets each cancelled branch receive in its cleanup', () =>
+  withRun(async ({ launch, reaches, cancel, result }) => {
+    await launch(workflow('w', (wf) => Promise.all([tidy(wf, other), tidy(wf, other)])));
+    await reaches('waiting');
+    await cancel();
+    expect(await result()).toEqual(compensated());
+  }));
 
 it.each([
   ['once', 'ends'],
@@ -144,7 +177,7 @@ const busy = (wf, left) => (left === 0 ? 'starved' : ask(wf).then(() => busy(wf,
 it.each([
   ['a step', (wf) => wf.race([() => ask(wf), () => wf.receive('x')])],
   ['a timer', (wf) => wf.race([() => wf.sleep('due', 0), () => wf.receive('x')])],
-  ['a series of steps', (wf) => Promise.race([busy(wf, 5), wf.receive('x')])],
+  ['a series of steps', (wf) => wf.race([() => busy(wf, 5), () => wf.receive('x')])],
   [
     'a step before a restart',
     async (wf, again) => (again ? next(wf) : ((await Promise.race([ask(wf), wf.receive('x')])) ?? wf.restart(true))),
@@ -175,8 +208,9 @@ it('keeps the winner and the signal if the run is interrupted before its loser i
     expect(await result()).toEqual(completed(['limit', 1]));
   }));
 
-it('refuses promises in place of functions', () =>
+it.each(['race', 'all'])('wf.%s refuses promises in place of functions', (method) =>
   withRun(async ({ launch, reaches }) => {
-    await launch(workflow('w', (wf) => wf.race([limit(wf)])));
+    await launch(workflow('w', (wf) => wf[method]([limit(wf)])));
     expect((await reaches('stuck')).error).toContain('an array of functions');
-  }));
+  }),
+);

@@ -156,7 +156,7 @@ it.each([
           await wf.sleep('wait', 1_000);
           await wf.step('last', call('last', 1_000));
         } catch (error) {
-          if (error instanceof WorkflowCancelled) await wf.step('cleanup', call('cleanup'));
+          if (error instanceof WorkflowCancelled) await wf.cleanup(() => wf.step('cleanup', call('cleanup')));
           throw error;
         }
       }),

@@ -4,7 +4,7 @@ import { PermanentError, queue, RetryLater, workflow } from '../../../client/ind
 import { compensated, completed, dayMs, raise, warningsOf, withRun } from './helpers.ts';
 
 const lost = raise(new Error('no answer'));
-const failLater = (wf) => wf.sleep('book', 20).then(raise(new PermanentError('full')));
+const failLater = (wf, ms = 20) => wf.sleep('book', ms).then(raise(new PermanentError('full')));
 const owing = (error: string, ...possibleUndos: string[]) => ({ ...compensated(error), possibleUndos });
 
 describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellation) => {
@@ -26,10 +26,6 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
       const undo = raise(new Error('an undo without a result'));
       const steps = {
         exhausted: [lost, { undo, maxAttempts: 3 }],
-        endless: [lost, { undo, maxAttempts: Infinity }],
-        buggy: [raise(new TypeError('typo')), { undo }],
-        polling: [raise(new RetryLater({ delayMs: 30 })), { undo }],
-        tomorrow: [raise(new RetryLater({ delayMs: dayMs })), { undo }],
         'refused later': [({ attempt }) => (attempt === 1 ? lost() : raise(new PermanentError('no'))()), { undo }],
         'refused after a poll': [
           () => raise(polls++ === 0 ? new RetryLater({ delayMs: 1 }) : new PermanentError('no'))(),
@@ -42,8 +38,32 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
       };
       const all = (wf) => Object.entries(steps).map(([name, each]) => wf.step(name, ...each).catch(() => {}));
       await launch(workflow('w', (wf) => Promise.all([...all(wf), failLater(wf)]), { cancellation }));
-      expect((await result()).possibleUndos.toSorted()).toEqual(Object.keys(steps).slice(0, 8).sort());
+      expect((await result()).possibleUndos.toSorted()).toEqual(Object.keys(steps).slice(0, 4).sort());
     }));
+
+  it.each([
+    ['loses its answers', lost, {}],
+    ['loses its answers without a limit', lost, { maxAttempts: Infinity }],
+    ['has a bug', raise(new TypeError('typo')), {}],
+    ['polls', raise(new RetryLater({ delayMs: 30 })), {}],
+  ])('does not end while a step with an undo %s, in it or in its child', (_what, fail, options) =>
+    withRun(async ({ db, start, work, until, result }) => {
+      const refunds = [];
+      let attempts = 0;
+      let isRepaired = false;
+      const undo = (_step, receipt) => refunds.push(receipt);
+      const charge = (wf) => wf.step('charge', () => (attempts++, isRepaired ? wf.id : fail()), { undo, ...options });
+      const order = (wf) => Promise.all([charge(wf), wf.call('pay', 'child', null, { id: 'c' }), failLater(wf, 500)]);
+      work(workflow('child', charge, { cancellation }), { backoffMaxMs: 100 });
+      work(workflow('w', order, { cancellation }), { backoffMaxMs: 100 });
+      await start('w');
+      await until(() => attempts > 80);
+      const runs = [await db.workflows.get('w', 'r'), await db.workflows.get('child', 'c')];
+      expect(runs.map(({ status }) => status)).toEqual(['stuck', 'stuck']);
+      isRepaired = true;
+      expect([await result(), refunds]).toEqual([compensated('full'), ['c', 'r']]);
+    }),
+  );
 
   it('ends the retries of a cancelled run, and names the step also in its parent', () =>
     withRun(async ({ db, launch, work, until, cancel, result }) => {
@@ -57,7 +77,7 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
       expect(await db.workflows.get('child', 'c')).toMatchObject({ possibleUndos: ['charge'] });
     }));
 
-  it('lets the losers of a race clean up with stopBranches, and still completes', () =>
+  it('lets the losers of a race clean up, and still completes', () =>
     withRun(async ({ launch, result, sleep }) => {
       const calls = [];
       const race = (wf) => {
@@ -72,13 +92,13 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
         const slow = wf.step('slow', () => sleep(300));
         return Promise.race([branch('a', wf.receive('never')), branch('b', slow), wf.sleep('limit', 50).then(() => 7)]);
       };
-      await launch(workflow('w', race, { cancellation, stopBranches: true }));
+      await launch(workflow('w', race, { cancellation }));
       expect([await result(), calls]).toEqual([completed(7), ['a', 'b']]);
     }));
 });
 
 const release = (wf) => () => wf.cleanup(() => wf.now());
-const lasts = (wf) => wf.receive('never');
+const lasts = (wf) => wf.sleep('long', dayMs);
 const races = {
   // The function's own source does not show the call.
   helper: (wf) => Promise.race([lasts(wf), wf.sleep('limit', 10)].map((each) => each.finally(release(wf)))),
@@ -93,21 +113,61 @@ it.each(['helper', 'loser'])('a lost race with cleanup in a %s gives no warning'
   }),
 );
 
-it.each(['cancelled', 'terminated'])('a %s run names a completed child whose work nothing undoes', (fate) =>
-  withRun(async ({ db, launch, work, sleep, cancel, result }) => {
-    const undo = () => {};
-    work(workflow('child', (wf, charges) => wf.step('s', () => 1, charges ? { undo } : {})));
-    const calls = (wf) => [
-      wf.call('pay', 'child', true),
-      wf.call('read', 'child', false),
-      wf.call('book', 'child', true, { undo }),
-    ];
-    await launch(workflow('w', (wf) => Promise.all(calls(wf)).then(() => lasts(wf))));
-    await sleep(500);
-    const { possibleUndos, owedUndos } = await (fate === 'cancelled'
-      ? cancel().then(() => result())
-      : db.workflows.terminate('w', 'r'));
-    expect([possibleUndos, owedUndos]).toEqual([['pay'], fate === 'cancelled' ? undefined : ['book']]);
+it('is stuck after ten lost answers of a step with an undo, and goes on trying', () =>
+  withRun(async ({ start, work, reaches, result }) => {
+    const keys = [];
+    const charge = ({ idempotencyKey }) => (keys.push(idempotencyKey) < 15 ? lost() : 'receipt');
+    await start('w');
+    work(
+      workflow('w', (wf) => wf.step('charge', charge, { undo() {} })),
+      { backoffMaxMs: 500 },
+    );
+    const { error } = await reaches('stuck');
+    expect([error, keys.length]).toEqual([expect.stringMatching(/no answer.*PermanentError/), 10]);
+    expect([await result(), new Set(keys).size]).toEqual([completed('receipt'), 1]);
+  }));
+
+it.each([
+  ['has no undo', 'step', {}, {}, compensated('no answer')],
+  ['is undone on failure', 'step', { undo() {}, undoOnFailure: true }, {}, compensated('no answer')],
+  ['is a transaction', 'transaction', { undo() {} }, {}, compensated('no answer')],
+  ['has a limit', 'step', { undo() {}, maxAttempts: 10 }, {}, owing('no answer', 'charge')],
+  ['has a worker with a limit', 'step', { undo() {} }, { maxAttempts: 10 }, owing('no answer', 'charge')],
+])('gives up a step that %s', (_what, kind, options, settings, expected) =>
+  withRun(async ({ start, work, result }) => {
+    await start('w');
+    work(
+      workflow('w', (wf) => wf[kind]('charge', lost, options)),
+      { backoffMs: 1, ...settings },
+    );
+    expect(await result()).toEqual(expected);
+  }),
+);
+
+it.each([
+  ['deployment', compensated('full'), ['book', 'pay', 'first']],
+  ['termination', { owedUndos: ['first'], possibleUndos: ['pay'], children: [] }, ['book']],
+])('is stuck at a completed child whose work nothing undoes, until a %s', (end, expected, undos) =>
+  withRun(async ({ db, launch, work, reaches, result }) => {
+    const calls = [];
+    const undone = (name: string) => ({ undo: () => calls.push(name) });
+    work(workflow('leaf', (wf, charges) => wf.step('s', () => 1, charges ? undone('leaf') : {})));
+    work(workflow('child', (wf, charges) => wf.call('c', 'leaf', charges)));
+    const order = (options) =>
+      workflow('w', async (wf) => {
+        await wf.step('first', () => 1, undone('first'));
+        await wf.call('pay', 'child', true, options);
+        await wf.call('read', 'child', false);
+        await wf.call('book', 'child', true, undone('book'));
+        throw new PermanentError('full');
+      });
+    const worker = await launch(order({}));
+    expect([(await reaches('stuck')).error, calls]).toEqual([expect.stringMatching(/"pay".*an undo/), ['book']]);
+    expect((await db.workflows.check(order({}))).stuck).toHaveLength(1);
+    await worker.stop();
+    if (end === 'deployment') work(order(undone('pay')));
+    const ending = await (end === 'deployment' ? result() : db.workflows.terminate('w', 'r'));
+    expect([ending, calls]).toEqual([expected, undos]);
   }),
 );
 

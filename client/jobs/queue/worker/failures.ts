@@ -37,6 +37,8 @@ export interface Failure {
    * `postponed`: the job is not at fault. `lost`: its lease ended.
    */
   readonly kind: 'counted' | 'final' | 'postponed' | 'lost';
+  /** The failure is the end of a lease. */
+  readonly isCrash?: true;
 }
 
 export interface Fault {
@@ -185,7 +187,7 @@ export class Failures {
       reason,
       lostBy.includes(lease) && this.isOnLastChance(before) ? 'final' : 'lost',
     );
-    if (await this.#gaveUp(tx, place, failure)) return;
+    if (await this.#gaveUp(tx, place, { ...failure, isCrash: true })) return;
     tx.set(this.#consumer.keys.message(place, place.position), failure.envelope);
   }
 

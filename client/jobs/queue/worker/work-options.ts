@@ -14,7 +14,8 @@ export interface WorkOptions {
   timeoutMs?: number | undefined;
   /**
    * After this many failures, a job becomes a dead letter, a saga compensates, and a workflow's step throws. Compensations and undos
-   * have no limit. By default 10; `Infinity` for no limit.
+   * have no limit. By default 10, but a step whose undo or compensation needs its result is only reported as stuck
+   * then. `Infinity` for no limit.
    */
   maxAttempts?: number | undefined;
   /**
@@ -24,7 +25,8 @@ export interface WorkOptions {
   outageMs?: number | undefined;
   /**
    * After this many of its workers died or hung, the last while it ran alone, a job becomes a dead letter, a saga compensates, and a
-   * workflow's run is stuck until its next try. By default 5.
+   * workflow's run is stuck until its next try. By default 5, but a saga whose compensation needs the action's
+   * result is only reported as stuck then.
    */
   maxLostLeases?: number | undefined;
   /** The delay after the first failure, which doubles with each further one. By default 1,000. */
