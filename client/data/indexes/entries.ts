@@ -21,7 +21,8 @@ export function tooManyEntries(row: EncodedKey, entries: Entries): DtpError {
   const [{ label, space, name }, { length }] = byIndex.reduce((a, b) => (b[1].length > a[1].length ? b : a));
   const key = decodeKey(row);
   const advice = 'Shorten the list that is indexed, or store each of its items as a row.';
-  const message = `Key ${inspect(key)}: the row has ${entries.size} index entries, ${length} of them in the ${label}; ${entriesMax} are allowed. ${advice}`;
+  const problem = `the row has ${entries.size} index entries, ${length} of them in the ${label}`;
+  const message = `Key ${inspect(key)}: ${problem}; ${entriesMax} are allowed. ${advice}`;
   const details = { key, space, index: name, actual: entries.size, allowed: entriesMax, advice };
   return new DtpError('transaction-too-large', message, details);
 }

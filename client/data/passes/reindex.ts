@@ -180,7 +180,7 @@ async function closeDropped(
 /** The entries are computed again, so the definition may have gained a default or a transformation. */
 const withoutTraits = (record: SpaceRecord): SpaceRecord => ({
   ...record,
-  indexes: record.indexes.map(({ isTransformed: _, ...index }) => index),
+  indexes: record.indexes.map((index) => ({ ...index, isTransformed: undefined })),
 });
 
 /** Only `db.migrate` changes the indexes of a version. Like a write, this may put the first one into force. */

@@ -1,6 +1,7 @@
 /** Compares a versioned definition with the record of its space, and makes the record that puts it into force. */
 import {
   levelOfDefaultVersions,
+  type IndexDescription,
   type MigrationProgress,
   type RecordedIndex,
   type SpaceRecord,
@@ -34,10 +35,15 @@ export const ownIndexesOf = ({ indexes }: SpaceDefinition): Index[] => indexes.f
 
 export const recorded = (index: Index): RecordedIndex => ({ name: index.name, ...describe(index), fingerprint: '' });
 
+function descriptionOf(index: RecordedIndex): IndexDescription {
+  const description: IndexDescription & { name?: string; fingerprint?: string } = { ...index };
+  delete description.name;
+  delete description.fingerprint;
+  return description;
+}
+
 export const indexesOfRecord = ({ indexes, version }: SpaceRecord): DescribedIndexes =>
-  new Map(
-    indexes.map(({ name, fingerprint: _, ...description }) => [name, { description, version, isVersioned: true }]),
-  );
+  new Map(indexes.map((index) => [index.name, { description: descriptionOf(index), version, isVersioned: true }]));
 
 /** The record with which all writers give rows their entries with absent parts. Undefined if it needs no change, or cannot have it. */
 export function withAbsentParts(space: SpaceDefinition, record: SpaceRecord, level: number): SpaceRecord | undefined {

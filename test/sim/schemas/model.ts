@@ -105,7 +105,8 @@ export class Model {
 
   /** Whether a unique index of the program may be incomplete. */
   mayLackUnique(writer: number, finished: number): boolean {
-    const [from, to] = [Math.min(writer, finished), Math.max(writer, this.begun)];
+    const from = Math.min(writer, finished);
+    const to = Math.max(writer, this.begun);
     return Object.entries(this.program(writer).shape.indexes).some(
       ([name, { unique }]) => unique && !this.keeps(name, from, to),
     );

@@ -85,7 +85,8 @@ describe('the first write', () => {
   it('is refused by no leftover field, and keeps those that it can', () =>
     run(async ({ db }) => {
       const Order = z.object({ lines: z.array(z.object({ sku: z.string() })) });
-      const [order, strict] = [space('order', Order), space('strict', Order.strict())];
+      const order = space('order', Order);
+      const strict = space('strict', Order.strict());
       for (const name of ['order', 'strict']) await db.set([name, 1], { fax: 1, lines: [{ sku: 'a', note: 'x' }] });
       await db.update(order(1), {});
       await db.set(order(1), { lines: [{ sku: 'b' }] });
@@ -231,10 +232,8 @@ describe('a higher version', () => {
       const older = space('item', { by: { place: 'shelf' } });
       const define = (place, convert) =>
         space('item', { version: 2, migrations: { 2: { convert, keepsIndexes: true } }, by: { place } });
-      const [renaming, same] = [
-        define('rack', ({ shelf, price }) => ({ rack: shelf, price: BigInt(price) })),
-        define('shelf', ({ shelf, price }) => ({ shelf, price: BigInt(price) })),
-      ];
+      const renaming = define('rack', ({ shelf, price }) => ({ rack: shelf, price: BigInt(price) }));
+      const same = define('shelf', ({ shelf, price }) => ({ shelf, price: BigInt(price) }));
       await db.set(older(1), { shelf: 'A', price: 'ask' });
       await expect(db.set(renaming(1), { rack: 'B', price: 1n })).rejects.toThrow(
         'through the definition of version 1',

@@ -48,7 +48,8 @@ it.each([
   ],
 ])('%s a row that is too wide, and no count includes it meanwhile', (_, options, change, withFive) =>
   run(async ({ db, cluster, sleep }) => {
-    const [list, next] = [define(options), define({ ...options, version: 2 })];
+    const list = define(options);
+    const next = define({ ...options, version: 2 });
     await db.set(list(1), { members: [-1] });
     await storeWide(db, list, numbers(1_200));
     await db.update(list('news'), { title: 'It can change without growing.' });
