@@ -161,6 +161,8 @@ function unreadableRowOf(
   admission: Admission,
 ): DtpError | undefined {
   if (admission.assumed.length === 0) return undefined;
+  // A row that is not older got its entries from the value as it is stored.
+  if (schemaVersionOf(before.value).version >= schemaVersionFor(space).version) return undefined;
   try {
     storedEntriesOf(space, row, before.value, admission.assumed);
     return undefined;

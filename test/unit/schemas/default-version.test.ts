@@ -227,6 +227,20 @@ describe('a higher version', () => {
       expect(await db.count(second.by.city.equals('Oslo'))).toBe(3);
     }));
 
+  it('deletes a newer row that it rejects', () =>
+    run(async ({ db }) => {
+      const kept = (version, city) =>
+        space('user', z.object({ city }), {
+          version,
+          migrations: Object.fromEntries([2, 3].slice(0, version - 1).map((each) => [each, { keepsIndexes: true }])),
+          by: { city: (row) => row.city },
+        });
+      await db.set(kept(1, text)(1), { city: 'Oslo' });
+      await db.set(kept(3, text)(1), { city: 'Rome' });
+      await db.delete(kept(2, z.literal('Oslo'))(1));
+      expect(await db.reindex(kept(1, text))).toEqual({ rows: 0, added: 0, removed: 0 });
+    }));
+
   it('replaces a row that it rejects only if it knows the entries', () =>
     run(async ({ db }) => {
       const older = space('item', { by: { place: 'shelf' } });
