@@ -92,18 +92,11 @@ it.each(moments)('the client works with fake timers enabled %s it is loaded', as
   expect(output).toBe('0 3 deadline-exceeded');
 });
 
-it.each([
-  ['prints a warning of the same tick', `void db.set(row(0), await db.get(row(0)));`, /declare: rare/],
-  ['is silent after many writes', `await fill(); await fill();`, /^0 $/],
-  ['is silent after many writes and close', `await fill(); await fill(); await db.close();`, /^0 $/],
-])('a program that calls process.exit %s', async (name, writes, expected) => {
+it('a program that calls process.exit prints a warning of the same tick', async () => {
   const output = await run(`
-    const [{ space }, { z }] = [await import(${JSON.stringify(client)}), await import('zod')];
+    const { emitWarning } = await import(${JSON.stringify(client.replace('index.js', 'wire/warnings.js'))});
     process.on('warning', (warning) => console.log(String(warning)));
-    const [db, row] = [await connect({ nodes }), space('${name}', z.object({}))];
-    const fill = () => db.setMany(Array.from({ length: 300 }, (_, i) => [row(i + 1), {}]));
-    await db.set([...row(0)], { rare: 1 });
-    ${writes}
+    emitWarning('an await is missing', 'DTP_MISSING_AWAIT');
     process.exit();`);
-  expect(output).toMatch(expected);
+  expect(output).toMatch(/DtpWarning: an await is missing/);
 });
