@@ -83,6 +83,8 @@ export class BypassedIndexes {
   async refuseUnknownIndexes(db: Database, isJson: boolean | undefined, terminal: Terminal): Promise<void> {
     const router = routerOf(db);
     const check = async (space: string): Promise<void> => {
+      // The states of a name of tenants would be in a replica group that the command does not need.
+      if (router.level >= levelOfDefaultVersions && (await recordForTools(router, space))?.isTenant === true) return;
       const states = await peekStates(router, space, {
         timeoutMs: router.level < levelOfDefaultVersions ? warnMs : undefined,
       });
