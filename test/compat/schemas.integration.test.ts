@@ -17,7 +17,7 @@ it('a client of 0.5.0 gets errors that it knows, and cannot take the unique valu
   const codeOf = (call) => world.settle(call.catch((error) => error.code));
   const options = { by: { email: (row) => row.email }, unique: ['email'] };
   const oldUser = old.space('user', options);
-  const user = space('user', { version: 2, ...options });
+  const user = space('user', { version: 2, migrations: { 2: { keepsIndexes: true } }, ...options });
 
   await world.settle(oldDb.set(oldUser(1), { email: 'ann' }));
   const adopted = space('user', { version: 1, ...options });
@@ -35,7 +35,7 @@ it('a client of 0.5.0 gets errors that it knows, and cannot take the unique valu
   expect(await codeOf(oldDb.count(oldUser.by.email.equals('bob')))).toBe('index-not-built');
 }, 600_000);
 
-it('on nodes of 0.5.0, blind writes do not warn, and one that erases a field of a row that it has read does', async () => {
+it('on nodes of 0.5.0, blind writes pass, and a write keeps the unknown fields of a row that it has read', async () => {
   const directory = await released(fifthRelease);
   const old = { ...(await load(directory, 'node/config.js')), ...(await load(directory, 'node/node.js')) };
   const cluster = new SimulatedCluster(['n1', 'n2', 'n3'], { seed: 'fields', settings: { partitions: 16 } });
@@ -48,8 +48,7 @@ it('on nodes of 0.5.0, blind writes do not warn, and one that erases a field of 
     await Promise.all(Array.from({ length: 60 }, (_, i) => db.set(ticket(i % 20), {})));
     await db.set(['ticket', 1], { rare: 1 });
     await db.transaction(async (tx) => tx.set(ticket(1), await tx.get(ticket(1))));
-    await db.close();
+    return db.get(['ticket', 1]);
   };
-  await world.settle(write());
-  expect(warnings).toEqual([expect.stringContaining('declare: rare.')]);
+  expect([await world.settle(write()), warnings]).toEqual([{ rare: 1 }, []]);
 }, 600_000);

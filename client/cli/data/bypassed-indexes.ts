@@ -5,7 +5,12 @@ import { isGuardedTable, levelOfDefaultVersions } from '../../formats/space-reco
 import { featureOf } from '../../keys/feature-keys.ts';
 import { isOfTable } from '../../keys/space.ts';
 import { tenantSpaceNameOf, type Definitions } from '../../definitions.ts';
-import { newestVersionOf, recordForTools, requireWritable } from '../../data/schemas/newest-version.ts';
+import {
+  isNameOfTenants,
+  newestVersionOf,
+  recordForTools,
+  requireWritable,
+} from '../../data/schemas/newest-version.ts';
 import { routerOf } from '../../router-of.ts';
 import { InputError } from '../exit-codes.ts';
 import { escapeControls } from '../../text/escape-controls.ts';
@@ -84,7 +89,8 @@ export class BypassedIndexes {
     const router = routerOf(db);
     const check = async (space: string): Promise<void> => {
       // The states of a name of tenants would be in a replica group that the command does not need.
-      if (router.level >= levelOfDefaultVersions && (await recordForTools(router, space))?.isTenant === true) return;
+      if (router.level >= levelOfDefaultVersions && (await isNameOfTenants(router, space, { ifForbidden: false })))
+        return;
       const states = await peekStates(router, space, {
         timeoutMs: router.level < levelOfDefaultVersions ? warnMs : undefined,
       });
