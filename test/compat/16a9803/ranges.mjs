@@ -178,14 +178,16 @@ test('schemas', async () => {
       ? { value: { tries: 0, ...value } }
       : { issues: [{ message: 'no text', path: ['to'] }] };
   const mail = space('mail', { '~standard': { version: 1, vendor: 'test', validate } });
+  // The upgrade step: plain keys write a space with a schema only until its definition has.
+  await db.set(['mail', 2], { to: 'bob' });
+  await db.set(['mail', 3], { to: 3 });
+  await assert.rejects(db.get(mail(3)), { code: 'value-invalid' });
+  await db.delete(mail(3));
   await db.set(mail(1), { to: 'ann' });
   assert.deepEqual(await db.get(['mail', 1]), { to: 'ann', tries: 0 });
-  await db.set(['mail', 2], { to: 'bob' });
   assert.deepEqual(await db.get(mail(2)), { to: 'bob', tries: 0 });
   assert.deepEqual(await valuesOf(db.list(mail)), await db.getMany([mail(1), mail(2)]));
   await assert.rejects(db.set(mail(3), { to: 3 }), { code: 'value-invalid' });
-  await db.set(['mail', 3], { to: 3 });
-  await assert.rejects(db.get(mail(3)), { code: 'value-invalid' });
 });
 
 test('numbers', async () => {
