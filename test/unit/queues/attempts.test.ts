@@ -88,9 +88,11 @@ it.each([
 ])('invalidMessages: $invalidMessages', ({ invalidMessages, ...expected }) =>
   scenario(async ({ db, sleep }) => {
     const warnings = warningsOf(db);
-    for (const message of ['text', 1, 2]) await db.enqueue(jobs, message, { orderBy: 'ann' });
+    for (const message of ['text', 1, 2]) await db.enqueue(jobs, message, { orderBy: 'ann', id: `${message}` });
     const handled = [];
     db.work(queue('jobs', z.number()), (job) => void handled.push(job.message), { ...once, invalidMessages });
+    await sleep(500);
+    expect(await db.queues.drop(jobs, 'text')).toBe(invalidMessages === 'fail');
     await sleep(500);
     expect({ handled, warnings: warnings.filter((text) => text.includes('invalidMessages')).length }).toEqual(expected);
   }),

@@ -80,7 +80,7 @@ it.each([null, { running: 3 }])('the other jobs of a worker that died in done ar
 
 it.each(['done', 'failure'])('a job whose %s waits for its ordering key gives up the only slot', (end) =>
   withBilling(async ({ db, until, billing, leaveUndecided }) => {
-    await db.enqueue(mails, 'first', { orderBy: 'ann' });
+    await db.enqueue(mails, 'first', { orderBy: 'ann', id: 'first' });
     await db.enqueue(mails, 'other');
     await leaveUndecided((tx) => tx.enqueue(mails, 'second', { orderBy: 'ann' }));
     const seen = [];
@@ -91,6 +91,7 @@ it.each(['done', 'failure'])('a job whose %s waits for its ordering key gives up
     db.work(mails, handler, { ...quiet, maxAttempts: 1 });
     await until(() => seen.length === 2, 15_000);
     billing.restart();
+    if (end === 'failure') await until(() => db.queues.drop(mails, 'first'));
     await until(() => seen.length === 3);
     expect(seen).toEqual(['first', 'other', 'second']);
   }),
