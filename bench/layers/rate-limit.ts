@@ -22,7 +22,7 @@ export async function measureRateLimit({ db, cluster: { pids } }: Site, options:
   const theirs = new RedisStore({
     sendCommand: (command = '', ...rest) => redis.call(command, ...rest) as Promise<RedisReply>,
   });
-  const ours = new RateLimitStore(db);
+  const ours = new RateLimitStore(db, { prefix: 'rate-limit' });
   await theirs.init(window);
   ours.init(window);
   const contenders = [

@@ -1,9 +1,11 @@
 /** A store for express-rate-limit: one counter per client, which expires at the end of its window. */
 import type { Database, DtpError, OperationResult } from '../index.ts';
-import { databaseOf, expiryAfter, keyOf, type AdapterOptions, type DatabaseSource } from './items.ts';
+import { databaseOf, expiryAfter, keyOf, type DatabaseSource } from './items.ts';
 import { checkAdapterOptions } from './options.ts';
 
-export interface RateLimitStoreOptions extends AdapterOptions {
+export interface RateLimitStoreOptions {
+  /** The first part of the keys. Limiters with the same prefix share their counters, so give each its own. */
+  prefix: string;
   /** Each hit starts the window again, so a client must pause for a whole window. */
   resetExpiryOnChange?: boolean | undefined;
 }
@@ -20,7 +22,7 @@ interface Waiter {
   reject(error: unknown): void;
 }
 
-/** Each limiter needs its own store with its own prefix. */
+/** The counters of one limiter. */
 export class RateLimitStore {
   /** Separates the counters of several limiters. */
   readonly prefix: string;
@@ -32,9 +34,13 @@ export class RateLimitStore {
   readonly #resetsExpiry: boolean;
   #windowMs = 60_000;
 
-  constructor(db: DatabaseSource, options: RateLimitStoreOptions = {}) {
-    checkAdapterOptions('RateLimitStore', options, { prefix: 'string', resetExpiryOnChange: 'boolean' });
-    const { prefix = 'rate-limit', resetExpiryOnChange = false } = options;
+  constructor(db: DatabaseSource, options: RateLimitStoreOptions) {
+    checkAdapterOptions('RateLimitStore', options ?? {}, { prefix: 'string', resetExpiryOnChange: 'boolean' });
+    if (typeof options?.prefix !== 'string')
+      throw new TypeError(
+        "RateLimitStore needs a prefix that no other limiter has, such as { prefix: 'login-limit' }.",
+      );
+    const { prefix, resetExpiryOnChange = false } = options;
     this.#resetsExpiry = resetExpiryOnChange;
     this.#db = databaseOf(db);
     this.prefix = prefix;

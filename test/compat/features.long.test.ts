@@ -23,7 +23,13 @@ async function startService() {
     if (state.isFailing) throw new Error('not now');
     state.confirmed.push(seat);
   };
-  const { listener } = tccService(clusterStore(store, 'seats'), { try() {}, confirm, cancel() {}, onError() {} });
+  const { listener } = tccService(clusterStore(store, 'seats'), {
+    try() {},
+    confirm,
+    cancel() {},
+    onError() {},
+    token: 'secret',
+  });
   const server = createServer(listener).listen(0, '127.0.0.1');
   onTestFinished(() => (server.close().closeAllConnections(), store.close()));
   await once(server, 'listening');
@@ -75,7 +81,7 @@ async function expectFinished(db, root) {
 
 async function expectConfirmed(db, { url, state }) {
   state.isFailing = false;
-  db.participants.add(http(url, { name: 'seats' }));
+  db.participants.add(http(url, { name: 'seats', token: 'secret' }));
   await eventually('the branch is confirmed', () => state.confirmed.length > 0);
   expect(state.confirmed).toEqual(['12A']);
 }

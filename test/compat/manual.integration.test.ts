@@ -28,6 +28,12 @@ interface Exception {
 
 const exceptions: readonly Exception[] = [
   { example: 'api.md-2142', stages: ['empty'], prints: '7', step: 'A new cluster or directory has the highest level' },
+  {
+    example: 'recipes.md-285',
+    stages: ['empty', 'filled at level 6', 'filled at level 7'],
+    prints: 'throws invalid-argument',
+    step: "A service's `listener` throws",
+  },
 ];
 
 const release = await released(seventhRelease);
@@ -116,7 +122,9 @@ function expectOutputs(stage: Stage, outputs: Record<string, string>, former: Re
     const gone = text.match(/^warning .*\n/gm)?.filter((warning) => !outputs[name].includes(warning)) ?? [];
     expected[name] = gone.reduce((rest, warning) => rest.replace(warning, ''), text);
   }
-  for (const { example, prints } of exceptions.filter(({ stages }) => stages.includes(stage))) {
+  for (const { example, prints } of exceptions.filter(
+    (each) => each.stages.includes(stage) && each.example in former,
+  )) {
     expect(former[example]).not.toContain(prints);
     expected[example] = expect.stringContaining(prints);
   }

@@ -171,6 +171,7 @@ it('the listener of a service', async () => {
   const errors: unknown[] = [];
   const store = { update: async () => undefined, pending: async () => [] };
   const { listener } = tccService(store, {
+    token: 'secret',
     try() {},
     confirm() {},
     cancel() {},

@@ -14,7 +14,7 @@ import { participantConformance } from '../../node/testing/index.ts';
 import { eventually } from '../cluster/harness.ts';
 import { requireLibrary } from '../libraries.ts';
 import { orms, prismaClient, prismaPush } from './orms.ts';
-import { serve } from './seats.ts';
+import { serve, token } from './seats.ts';
 
 const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-applications-'));
 const pools = [];
@@ -174,11 +174,11 @@ it.each(['postgres', 'mysql'])(
     const errors = [];
     const handler = async (sql, id) => void (await (id === 'pool' ? pool : sql).query(insert(id)));
     const server = await serve(
-      xaService(participant, handler, { onError: (error) => errors.push(error.message) }).listener,
+      xaService(participant, handler, { token, onError: (error) => errors.push(error.message) }).listener,
     );
     const own = await open(':memory:', { timeoutMs: 60_000 });
     onTestFinished(() => own.close().then(() => server.close()));
-    const remote = http(server.url, { name: 'strict', strict: true });
+    const remote = http(server.url, { name: 'strict', token });
     const call = (...ids) =>
       own.transaction(async (tx) => {
         for (const id of ids) await (await tx.join(remote)).call(id);
@@ -321,7 +321,7 @@ describe.each([
   const branchAt = (ms) => `dtp_${name}_${'0'.repeat(12)}_${ms.toString(36).padStart(9, '0')}${'0'.repeat(13)}`;
   const handler = async (sql, text) =>
     text === 'refuse' ? Promise.reject(new TryRefused('No.')) : rowsOf(await sql.query(text));
-  const start = () => xaService(target(dialect, { lockTimeoutMs: 200 }).participant, handler);
+  const start = () => xaService(target(dialect, { lockTimeoutMs: 200 }).participant, handler, { token });
   let instances;
   let route;
   let server;
@@ -330,7 +330,7 @@ describe.each([
   beforeAll(async () => {
     instances = [start(), start()];
     server = await serve((request, response) => instances[route(request.url)].listener(request, response));
-    remote = http(server.url, { name });
+    remote = http(server.url, { name, token });
   });
   beforeEach(() => void (route = () => 0));
   afterAll(() => server.close());

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { open } from '../../client/index.ts';
 import { clusterStore, http, tccService, TryRefused } from '../../client/participants/http.ts';
 import { participantConformance } from '../../node/testing/index.ts';
-import { serve } from './seats.ts';
+import { serve, token } from './seats.ts';
 
 const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-http-'));
 const errors = [];
@@ -20,6 +20,7 @@ const callsOf = async (seat) => (await db.getMany(['try', 'confirm', 'cancel'].m
 beforeAll(async () => {
   db = await open(directory, { timeoutMs: 60_000 });
   service = tccService(clusterStore(db, 'seats'), {
+    token: [token, 'next'],
     try(tx, { seat }) {
       tx.add(['try', seat], 1);
       if (seat === 'taken') throw new TryRefused('The seat is taken.', { free: ['2B'] });
@@ -31,7 +32,7 @@ beforeAll(async () => {
     onError: (error) => errors.push(error.message),
   });
   server = await serve(service.listener);
-  seats = http(server.url, { name: 'seats' });
+  seats = http(server.url, { name: 'seats', token });
 });
 
 afterAll(async () => {
@@ -42,7 +43,7 @@ afterAll(async () => {
 
 it('conforms', async () => {
   const checks = await participantConformance({
-    create: () => http(server.url, { name: 'checked' }),
+    create: () => http(server.url, { name: 'checked', token }),
     write: (handle, seat) => handle.try({ seat }),
     count: async (seat) => (await db.get(['confirm', seat])) ?? 0,
     outage: server.outage,
@@ -79,6 +80,7 @@ it('cancels a reservation whose answer was lost, and confirms again after a lost
   let lost = 'try';
   const lossy = http(server.url, {
     name: 'lossy',
+    token,
     async fetch(url, request) {
       if (lost === 'confirm' && url.pathname.endsWith(lost)) throw new Error('reset');
       const response = await fetch(url, request);
@@ -115,8 +117,41 @@ it('the service leaves nothing reserved when tries race with cancels', async () 
   expect(['1,,1', ',,']).toContain(await callsOf('race'));
 });
 
+it('serves only callers with one of its tokens', async () => {
+  const book = (seat, options) => {
+    const caller = http(server.url, { name: `caller-${seat}`, ...options });
+    return db.transaction(async (tx) => (await tx.join(caller)).try({ seat }));
+  };
+  await book('5A', { token: 'next' });
+  await book('5B', { token, headers: { Authorization: 'Basic cHJveHk6bG9naW4=' } });
+  await book('5C', { headers: { authorization: `Bearer ${token}` } });
+  expect(await Promise.all(['5A', '5B', '5C'].map(callsOf))).toEqual(Array(3).fill('1,1,'));
+  for (const options of [{}, { token: 'outdated' }])
+    await expect(http(server.url, { name: 'other', ...options }).pending('')).rejects.toMatchObject({
+      code: 'not-allowed',
+      details: { status: 401 },
+    });
+  const body = JSON.stringify({ branch: 'mine', payload: { seat: '5D' } });
+  for (const action of ['try', 'confirm', 'cancel'])
+    expect((await fetch(`${server.url}/${action}`, { method: 'POST', body })).status).toBe(401);
+  expect(await callsOf('5D')).toBe(',,');
+});
+
+it('has no listener without a usable token', async () => {
+  const make = (secret) =>
+    tccService(clusterStore(db, 'other'), { try() {}, confirm() {}, cancel() {}, token: secret });
+  expect(() => make(undefined).listener).toThrow('needs the option token');
+  expect(await { ...make(undefined) }.respond('pending', { prefix: '' })).toMatchObject({ status: 200 });
+  for (const secret of ['', 'line\n', null, [], [token, undefined]]) {
+    expect(() => make(secret)).toThrow('token must be');
+    expect(() => http(server.url, { name: 'other', token: secret })).toThrow('token must be');
+  }
+});
+
 it('reports bad requests, failing handlers and misuse', async () => {
-  const post = async (action, body) => (await fetch(`${server.url}/${action}`, { method: 'POST', body })).status;
+  const headers = { authorization: `Bearer ${token}` };
+  const post = async (action, body) =>
+    (await fetch(`${server.url}/${action}`, { method: 'POST', headers, body })).status;
   const statuses = [post('try', '{'), post('try', 'null'), post('book', '{}'), post('try', ' '.repeat(300_000))];
   expect(await Promise.all(statuses)).toEqual([400, 400, 404, 413]);
   const run = (use) => db.transaction(async (tx) => use(await tx.join(seats)));

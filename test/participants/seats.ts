@@ -2,6 +2,8 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 
+export const token = 'secret-of-the-seats';
+
 export async function serve(listener) {
   const state = { isDown: false };
   const server = createServer((request, response) => {

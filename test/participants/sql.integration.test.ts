@@ -11,7 +11,7 @@ import { mysql } from '../../client/participants/mysql.ts';
 import { postgres } from '../../client/participants/postgres.ts';
 import { participantConformance } from '../../node/testing/index.ts';
 import { eventually, useClusters } from '../cluster/harness.ts';
-import { serve } from './seats.ts';
+import { serve, token } from './seats.ts';
 
 const makeCluster = useClusters();
 const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-sql-'));
@@ -260,13 +260,14 @@ it('ends a lock cycle across both databases by a timeout and a retry, in transac
 
 it('an HTTP service that keeps its reservations in PostgreSQL conforms', async () => {
   const service = tccService(postgresStore(kinds.postgres.pool, 'seats'), {
+    token,
     try: async (sql, id) => void (await sql.query(insert(id))),
     confirm: (sql, id) => sql.query(increment(id)),
     cancel: (sql, id) => sql.query('DELETE FROM counters WHERE id = $1', [id]),
   });
   const server = await serve(service.listener);
   const checks = await participantConformance({
-    create: () => http(server.url, { name: 'seats' }),
+    create: () => http(server.url, { name: 'seats', token }),
     write: (seats, id) => seats.try(id),
     count: async (id) => (await valueOf('postgres', id)) ?? 0,
     outage: server.outage,

@@ -8,6 +8,7 @@ import { DtpError } from '../../wire/errors.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import { tryOr } from '../../wire/try-or.ts';
 import { TryRefused, type Action } from './http/service.ts';
+import { checkToken, withToken } from './http/token.ts';
 
 export { tccService, TryRefused } from './http/service.ts';
 export type { Reservation, ReservationStore, TccHandlers, TccService } from './http/service.ts';
@@ -17,7 +18,9 @@ export { clusterStore, postgresStore, type SqlClient } from './http/stores.ts';
 export interface HttpOptions extends RecoveryOptions {
   /** Identifies the service in all programs: 1 to 24 letters, digits, hyphens and underscores. */
   name: string;
-  /** Sent with every request, for example a token. A function is called for each request. */
+  /** The secret that the service's `listener` demands. */
+  token?: string | undefined;
+  /** Sent with every request. A function is called for each request. */
   headers?: Record<string, string> | (() => Record<string, string> | Promise<Record<string, string>>) | undefined;
   /** By default the global `fetch`. */
   fetch?: typeof fetch | undefined;
@@ -40,6 +43,7 @@ export interface JoinedService<Payload = unknown, Result = unknown> {
 
 const optionNames: Record<keyof HttpOptions, true> = {
   name: true,
+  token: true,
   headers: true,
   fetch: true,
   strict: true,
@@ -59,6 +63,7 @@ export function http<Payload = unknown, Result = unknown>(
   if (options.fetch !== undefined && typeof options.fetch !== 'function')
     throw invalid('fetch', 'a function', options.fetch);
   if (typeof options.headers !== 'function') headersOf(options.headers);
+  if (options.token !== undefined) checkToken(options.token);
   return new HttpParticipant(base, options);
 }
 
@@ -174,13 +179,13 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
   ): Promise<Record<string, unknown>> {
     const url = new URL(this.#url);
     url.pathname = `${url.pathname.replace(/\/$/, '')}/${action}`;
-    const { headers, fetch: send = fetch } = this.#options;
+    const { headers, token, fetch: send = fetch } = this.#options;
     const request = {
       method: 'POST',
       headers: {
         'content-type': 'application/json',
         ...(typeof body['branch'] === 'string' && { 'dtp-branch': body['branch'] }),
-        ...headersOf(typeof headers === 'function' ? await headers() : headers),
+        ...withToken(headersOf(typeof headers === 'function' ? await headers() : headers), token),
       },
       body: JSON.stringify(body),
       redirect: 'error',
@@ -219,7 +224,7 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
   #errorOfStatus(action: Action, status: number): DtpError {
     const problem = `${action} was answered with status ${status}.`;
     if (status === 401 || status === 403)
-      return participantError('not-allowed', this.name, problem, 'Pass valid credentials in the headers option.');
+      return participantError('not-allowed', this.name, problem, "Pass the service's token, or a login in headers.");
     if (status >= 500 || status === 429)
       return participantError('unavailable', this.name, problem, "Check the service's log.");
     return this.#badAnswer(action, `status ${status} and an unexpected body`);

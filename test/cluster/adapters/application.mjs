@@ -8,7 +8,11 @@ import session from 'express-session';
 
 const db = connect({ nodes: process.argv[2].split(','), timeoutMs: 60_000, connectTimeoutMs: 60_000 });
 const app = express();
-const limiter = rateLimit({ windowMs: 3_600_000, limit: Number(process.argv[3]), store: new RateLimitStore(db) });
+const limiter = rateLimit({
+  windowMs: 3_600_000,
+  limit: Number(process.argv[3]),
+  store: new RateLimitStore(db, { prefix: 'rate-limit' }),
+});
 
 app.get('/limited', limiter, (_request, response) => response.end());
 app.use(session({ secret: 'test', resave: false, saveUninitialized: false, store: new SessionStore(db) }));

@@ -108,6 +108,8 @@ test('a relay', async () => {
 
 test('a joined service', async (t) => {
   const service = tccService(clusterStore(db, 'seats'), {
+    // The upgrade step of 0.8.0, in a form that 0.3.0 accepts too.
+    token: 'secret',
     try(_tx, { seat }) {
       if (seat === 'taken') throw new TryRefused('taken');
       return { price: 40 };
@@ -118,7 +120,10 @@ test('a joined service', async (t) => {
   const server = createServer(service.listener).listen(0, '127.0.0.1');
   t.after(() => server.close().closeAllConnections());
   await once(server, 'listening');
-  const seats = http(`http://127.0.0.1:${server.address().port}/`, { name: 'seats' });
+  const seats = http(`http://127.0.0.1:${server.address().port}/`, {
+    name: 'seats',
+    headers: { authorization: 'Bearer secret' },
+  });
   const buy = (seat) =>
     db.transaction(async (tx) => tx.add('paid', (await (await tx.join(seats)).try({ seat })).price));
   await buy('12A');

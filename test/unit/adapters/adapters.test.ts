@@ -105,7 +105,7 @@ describe('express-session', () => {
 
 describe('express-rate-limit', () => {
   it('gives each hit its own number, and never counts below zero', async () => {
-    const stores = [1, 2].map(() => new RateLimitStore(db));
+    const stores = [1, 2].map(() => new RateLimitStore(db, { prefix: 'rate-limit' }));
     for (const store of stores) store.init({ windowMs: 3_600_000 });
     const [store] = stores;
     const hits = await Promise.all(Array.from({ length: 100 }, (_, i) => stores[i % 2].increment(long)));

@@ -54,8 +54,12 @@ it('the Keyv store has a default time to live', async () => {
   expect(await hoursLeft(['keyv', 'keyv', 'keyv:k'])).toBe(1);
 });
 
+it.each([undefined, {}, { prefix: undefined }, { prefix: null }])('the rate limiter needs a prefix: %j', (options) => {
+  expect(() => new RateLimitStore(db, options)).toThrow('needs a prefix');
+});
+
 it('the rate limiter can start the window again with each hit', async () => {
-  const store = new RateLimitStore(db, { resetExpiryOnChange: true });
+  const store = new RateLimitStore(db, { prefix: 'rate-limit', resetExpiryOnChange: true });
   await db.set(['rate-limit', 'ip'], 1, { expireInMs: hourMs });
   store.init({ windowMs: 5 * hourMs });
   expect([(await store.increment('ip')).totalHits, await hoursLeft(['rate-limit', 'ip'])]).toEqual([2, 5]);

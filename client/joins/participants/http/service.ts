@@ -6,6 +6,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { DtpError } from '../../../wire/errors.ts';
 import { sameInAllCopies } from '../../../wire/same-class.ts';
 import { warnOfError } from '../../../wire/warnings.ts';
+import { tokenTest } from './token.ts';
 
 export type Action = 'try' | 'call' | 'prepare' | 'confirm' | 'cancel' | 'pending';
 
@@ -45,13 +46,15 @@ export interface TccHandlers<Tx, Payload, Result> {
   cancel(tx: Tx, payload: Payload, result: Result, branch: string): unknown;
   /** Receives the errors that `listener` answers with status 500. By default they become process warnings. */
   onError?(error: unknown): void;
+  /** The secret that `listener` demands of callers. Pass several while you replace one. */
+  token?: string | readonly string[] | undefined;
 }
 
 export interface TccService {
-  /** For any framework: `action` is the last segment of the path, and `body` the parsed JSON. Rejects if a handler fails. */
+  /** For your own route, which authenticates the caller. `action` is the last segment of the path, and `body` the parsed JSON. Rejects if a handler fails. */
   respond(action: string, body: unknown): Promise<{ status: number; body: object }>;
-  /** A request handler for `node:http` and Express. It does no authentication. */
-  listener(request: IncomingMessage, response: ServerResponse): void;
+  /** A request handler for `node:http` and Express. It serves only callers with the `token`. Reading it throws if the service has none. */
+  readonly listener: (request: IncomingMessage, response: ServerResponse) => void;
 }
 
 /** The service declines a reservation. Thrown by a `try` handler, it reaches the caller of `try` with its message and details. */
@@ -130,6 +133,7 @@ export function tccService<Tx, Payload = unknown, Result = unknown>(
     },
     (prefix) => store.pending(prefix),
     (error) => (handlers.onError === undefined ? warnOfError(error) : handlers.onError(error)),
+    handlers.token,
   );
 }
 
@@ -138,7 +142,10 @@ export function serviceOf(
   actions: Readonly<Record<string, (request: Request) => Promise<Answer>>>,
   pending: (prefix: string) => Promise<string[]>,
   onError: (error: unknown) => void,
+  token: string | readonly string[] | undefined,
 ): TccService {
+  const hasToken = token === undefined ? undefined : tokenTest(token);
+
   async function respond(action: string, body: unknown): Promise<Answer> {
     const { branch, prefix } = (body ?? {}) as Record<string, unknown>;
     if (action === 'pending') {
@@ -153,6 +160,7 @@ export function serviceOf(
 
   async function answer(request: IncomingMessage): Promise<Answer> {
     if (request.method !== 'POST') return failure(405, 'POST is expected.');
+    if (hasToken?.(request.headers) !== true) return failure(401, "The service's token is expected.");
     const action = (request.url ?? '').split('?')[0]?.split('/').at(-1) ?? '';
     // A middleware such as express.json() has consumed the stream.
     if (request.readableEnded) return respond(action, (request as { body?: unknown }).body);
@@ -173,7 +181,8 @@ export function serviceOf(
   function listener(request: IncomingMessage, response: ServerResponse): void {
     const send = ({ status, body }: Answer): void => {
       const text = JSON.stringify(body);
-      response.writeHead(status, { 'content-type': 'application/json' }).end(text);
+      const challenge = status === 401 && { 'www-authenticate': 'Bearer' };
+      response.writeHead(status, { 'content-type': 'application/json', ...challenge }).end(text);
     };
     answer(request)
       .then(send)
@@ -185,5 +194,12 @@ export function serviceOf(
       .catch(warnOfError);
   }
 
-  return { respond, listener };
+  if (hasToken !== undefined) return { respond, listener };
+  return Object.defineProperty({ respond }, 'listener', { get: refuseListener }) as TccService;
+}
+
+function refuseListener(): never {
+  const problem = "A service's listener needs the option token, or anyone could confirm and cancel.";
+  const advice = 'Pass the same token to the service and to http(), or call respond from a route that authenticates.';
+  throw new DtpError('invalid-argument', `${problem} ${advice}`, { argument: 'token', advice });
 }

@@ -23,6 +23,8 @@ export type XaHandler<Sql, Payload, Result> = (sql: Sql, payload: Payload, branc
 export interface XaOptions {
   /** Receives the errors that `listener` answers with status 500. By default they become process warnings. */
   onError?: ((error: unknown) => void) | undefined;
+  /** The secret that `listener` demands of callers. Pass several while you replace one. */
+  token?: string | readonly string[] | undefined;
 }
 
 /** For callers that send none. */
@@ -53,7 +55,7 @@ export function xaService<Sql, Payload = unknown, Result = unknown>(
       'xaService() takes a PostgreSQL, MySQL or Prisma participant that prepares its branches.',
     );
   if (typeof handler !== 'function') throw invalid('handler', 'a function', handler);
-  refuseUnknown(options, { onError: true }, 'the options of xaService');
+  refuseUnknown(options, { onError: true, token: true }, 'the options of xaService');
   const { onError = warnOfError } = options;
   if (typeof onError !== 'function') throw invalid('onError', 'a function', onError);
   const service = new XaService(
@@ -72,6 +74,7 @@ export function xaService<Sql, Payload = unknown, Result = unknown>(
     async (prefix) =>
       (await participant.pending(localPrefix)).map(callerName).filter((branch) => branch.startsWith(prefix)),
     onError,
+    options.token,
   );
 }
 

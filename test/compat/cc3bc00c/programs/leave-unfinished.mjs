@@ -39,7 +39,7 @@ await db.schedule(mails, 'yearly', { cron: '0 0 0 1 1 * 2099', message: 'schedul
 for (const id of ['e1', 'e2']) await db.enqueue(events, id, { id });
 
 // The service fails every confirm, so the branch stays open.
-const seats = http(url, { name: 'seats' });
+const seats = http(url, { name: 'seats', headers: { authorization: 'Bearer secret' } });
 const buying = db.transaction(
   async (tx) => {
     await (await tx.join(seats)).try('12A');
