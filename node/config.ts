@@ -238,7 +238,7 @@ const file = section({
   nodes: z.array(node, must('a list of nodes')).min(1, 'must name at least one node').max(limits.membersMax, `must name at most ${limits.membersMax} nodes`),
   tls: tls.optional(),
   encryption: encryption.optional(),
-  /** Whether clients must say who they are; `optional` is for the time between the other two. */
+  /** Whether clients must say who they are; `optional` is for the time between the other two. The default holds only on loopback. */
   login: oneOf(loginModes).default('none'),
   /** Whether releasing the keys that a joined transaction holds needs the right to write them. */
   recoveryNeedsKeyRights: z.boolean(must('true or false')).optional(),
@@ -296,6 +296,8 @@ export interface ClusterConfig {
   /** The commit protocol of transactions that name none. */
   readonly protocol: CommitProtocolName;
   readonly login: LoginMode;
+  /** True if the file has `login`. */
+  readonly isLoginStated?: boolean;
   readonly recoveryNeedsKeyRights?: boolean | undefined;
   /** Null or absent for no audit log. */
   readonly audit?: AuditSettings | null | undefined;
@@ -363,7 +365,8 @@ function check(content: unknown, isOfFile = false): { readonly config: ClusterCo
   const auditSettings = values.audit === undefined && login !== 'none' ? audit.parse(true) : values.audit;
   const optional = { ...secured, ...(auditSettings && { audit: auditSettings }) };
   const rights = values.recoveryNeedsKeyRights === true && { recoveryNeedsKeyRights: true };
-  return { config: { ...optional, ...rights, listen, view, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } };
+  const stated = (content as z.input<typeof file>).login !== undefined && { isLoginStated: true };
+  return { config: { ...optional, ...rights, ...stated, listen, view, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } };
 }
 
 /** What must hold between values that are each well formed: pairs of (is it wrong, where, what is allowed). */

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it } from 'vitest';
+import { freePorts } from '../../bench/free-ports.ts';
 import { connect } from '../../client/index.ts';
 import { untilWhole, useClusters } from './harness.ts';
 import { certify, certsFile, secure } from './tls/secured.ts';
@@ -22,6 +23,7 @@ it('a node that could not start again refuses to restart, and keeps serving', as
   expect(refused).toMatchObject({ code: 5, stderr: expect.stringMatching(/keeps running.*cluster\.config\.json/) });
   for (const [change, cause] of [
     [{ partitions: 8 }, /partition count 4/],
+    [{ nodes: [{ id: 'n1', url: cluster.urls[0], listen: '0.0.0.0' }] }, /requires no login/],
     [{ dataDirectory: 'mistyped' }, /mistyped.*which has none/],
     [{ tls: { certificate: 'a.pem', key: 'a.key', authority: 'b.pem' } }, /a\.pem: there is no such file/],
   ] as const) {
@@ -58,4 +60,25 @@ it('dtp check reports each node, and creates nothing', async () => {
     code: 73,
     stdout: expect.stringMatching(/is not a directory/),
   });
+});
+
+it('beyond loopback, a node starts or joins only with a stated login', async () => {
+  const cluster = await makeCluster({ nodes: 1, config: { partitions: 4 } });
+  const file = path.join(cluster.directory, 'cluster.config.json');
+  const [port] = await freePorts(1);
+  const url = `ws://127.0.0.1:${port}`;
+  const refusal = { code: 65, stderr: expect.stringMatching(/requires no login.*--login none/) };
+  const check = async (...words) => (await cluster.dtp('check', '--id', 'n1', '--listen', ...words)).code;
+  expect([await check(`:${port}`), await check('localhost'), await check('0.0.0.0', '--login', 'none')]).toEqual([65, 0, 0]);
+  expect(await check('0.0.0.0', '--login', 'required')).toBe(64);
+  expect(await cluster.dtp('node', '--data', 'embedded', '--url', url, '--listen', '0.0.0.0')).toMatchObject(refusal);
+
+  await cluster.start();
+  const join = ['node', '--join', cluster.urls[0], '--id', 'n2', '--url', url, '--listen', '0.0.0.0', '--no-url-check'];
+  expect(await cluster.dtp(...join)).toMatchObject(refusal);
+  await using db = await connect({ nodes: cluster.urls });
+  expect((await db.members()).view.members).toHaveLength(1);
+
+  writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), login: 'none' }));
+  expect(await check('0.0.0.0')).toBe(0);
 });

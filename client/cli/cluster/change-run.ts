@@ -103,7 +103,7 @@ export class ChangeRun {
     const how =
       other === undefined
         ? ', with that address in its file.'
-        : `: dtp node --join ${other.url} --id ${id} --url ${own}`;
+        : `: dtp node --join ${other.url} --id ${id} --url ${own}${loginFlagLike(other)}`;
     return ` Now start ${id} there${how}`;
   }
 
@@ -173,3 +173,7 @@ function overtaken(view: FullView): DtpError {
     `The change was aborted or superseded in epoch ${view.proposedAt}: the cluster has ${now}.`,
   );
 }
+
+/** What a new node needs to serve as this member does, if it has no configuration. */
+export const loginFlagLike = ({ port }: NodeStatus): string =>
+  port?.isExposed === true && port.tls === null ? ' --login none' : '';

@@ -10,7 +10,7 @@ import { shapeOf } from '../../wire/placement/full-view.ts';
 import { checkAddress } from '../../admin/membership/change-request.ts';
 import { processId, withPortRaised } from '../local/process-names.ts';
 import { withSchemeOf } from '../../wire/transport/scheme.ts';
-import { ChangeRun, type ChangeOptions } from './change-run.ts';
+import { ChangeRun, loginFlagLike, type ChangeOptions } from './change-run.ts';
 import { describeShape } from '../output/change-text.ts';
 import {
   configFile,
@@ -260,7 +260,7 @@ async function replaceMachine(
   const [first = ''] = ids;
   const seed = nodes.find(({ id, reachable }) => reachable && !ids.includes(id));
   if (seed !== undefined && ids.every((id, at) => id === processId(first, at)))
-    say(`To start them all: dtp node --join ${seed.url} --id ${first} --url ${options.with} --processes ${ids.length}`);
+    say(`To start them all: dtp node --join ${seed.url} --id ${first} --url ${options.with} --processes ${ids.length}${loginFlagLike(seed)}`);
   for (const request of requests) {
     const hasMoved = view.members.some(({ url }) => url === request.url);
     const code = await new ChangeRun(db, request, options, terminal).follow(view, nodes, hasMoved ? [] : nodes);

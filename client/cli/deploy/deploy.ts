@@ -4,7 +4,8 @@
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { configOf } from '../../../node/config.ts';
+import { configOf, type NodeAddress } from '../../../node/config.ts';
+import { isLoopbackName, parseListenAddress } from '../../../node/runtime/port/listen-address.ts';
 import { replaceFile } from '../../files/replace-file.ts';
 import { ClusterFile, clusterFileName } from '../../config/cluster-file.ts';
 import { findClusterFile, projectFolder } from '../../config/find.ts';
@@ -20,6 +21,7 @@ import { prometheusFiles, scrapeFile, tokenFile } from './prometheus.ts';
 import { flagOf, settingsIn } from './settings.ts';
 import { systemd } from './systemd.ts';
 import {
+  defaultPort,
   relativePath,
   shellWord,
   type Deployment,
@@ -62,6 +64,7 @@ export async function deploy(name: TargetName, options: DeployOptions): Promise<
   const { file, isNew } = await configurationFor(name, folder, options);
   const gateway = options.gateway ?? scrapesGateway(path.join(folder, scrapeFile));
   const deployment = { folder, file, config: configOf(file), settings, options: { ...options, gateway } };
+  checkLogin(name, deployment);
   const gatewayHosts = gateway ? targets[name].gatewayHosts(deployment) : [];
   if (gateway) await issueGatewayCertificate(deployment, gatewayHosts);
   const { files, records, ...generated } =
@@ -89,6 +92,15 @@ export async function deploy(name: TargetName, options: DeployOptions): Promise<
     steps: steps.filter((step) => step !== 'cd .'),
     warnings: [...generated.warnings, ...keyWarnings(deployment)],
   };
+}
+
+/** Otherwise the nodes would refuse to start, after the files have been installed. Containers listen on all addresses. */
+function checkLogin(name: TargetName, { file, config }: Deployment): void {
+  const isLocal = ({ id, url }: NodeAddress): boolean =>
+    isLoopbackName(parseListenAddress(config.listen?.get(id) ?? url, defaultPort).host);
+  if (config.isLoginStated === true || (name === 'systemd' && config.view.members.every(isLocal))) return;
+  const advice = 'Set "tls" and "login": "required" (dtp certs). To serve everyone on a private network, set "login": "none".';
+  throw new InputError(`${file.file} has no "login", which nodes need beyond loopback. ${advice}`, 'refused');
 }
 
 /** Inside the output folder of an earlier run, that folder. */

@@ -7,6 +7,7 @@ import { machineOf, regionField, zoneOf } from '../../wire/placement/domains.ts'
 import type { Member } from '../../wire/placement/view.ts';
 import { InputError } from '../exit-codes.ts';
 import { configurationText, type Content } from '../local/configuration-text.ts';
+import { isLoopbackName } from '../../../node/runtime/port/listen-address.ts';
 import { withSiblings } from '../local/process-names.ts';
 import { gatewayCommand, gatewayFiles } from './gateway.ts';
 import { keyFilesOf, keyPathsOf } from './master-keys.ts';
@@ -15,7 +16,6 @@ import { defaultPort, hostOf, shellWord, type Deployment, type GeneratedFile, ty
 const program = '/opt/dtp/node_modules/dtp-cluster/dist/client/cli/main.js';
 const stateFolder = (cluster: string): string => `/var/lib/dtp/${cluster}`;
 const configFolder = (cluster: string): string => `/etc/dtp/${cluster}`;
-const isLoopback = (host: string): boolean => /^(localhost|\[::1\]|127\.[\d.]+)$/.test(host);
 
 export const systemd: Target = {
   dataDirectory: stateFolder,
@@ -66,7 +66,7 @@ export const systemd: Target = {
       ].map((each) => ({ ...each, name: `${folderOf(host)}/${each.name}` }));
     });
     const install = (host: string): string =>
-      isLoopback(host)
+      isLoopbackName(host)
         ? `sudo sh ${folderOf(host)}/install.sh`
         : `scp -r ${folderOf(host)}/. ${host}:dtp-${cluster} && ` +
           `ssh -t ${host.replaceAll(/[[\]]/g, '')} 'sudo sh dtp-${cluster}/install.sh && rm -r dtp-${cluster}'`;
@@ -121,13 +121,9 @@ function placementWarnings({ config }: Deployment, machines: ReadonlyMap<string,
     );
 }
 
-function dataWarnings({ file, config }: Deployment, dataDirectory: string): string[] {
-  const isExposed = config.view.members.some(({ url }) => !isLoopback(hostOf(url))) && config.login !== 'required';
+function dataWarnings({ config }: Deployment, dataDirectory: string): string[] {
   const move = `If nodes have data in "${config.dataDirectory}", stop each and move its folder to ${dataDirectory} before you install.`;
-  return [
-    ...(config.dataDirectory === dataDirectory ? [] : [move]),
-    ...(isExposed ? [`${file.file} does not require logins: anyone who reaches a node has all data (dtp certs).`] : []),
-  ];
+  return config.dataDirectory === dataDirectory ? [] : [move];
 }
 
 function unit(

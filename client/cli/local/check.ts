@@ -5,7 +5,7 @@ import { ClusterFile, dataDirectoryDefault } from '../../config/cluster-file.ts'
 import { findClusterFile, noConfiguration } from '../../config/find.ts';
 import { changedViewIn, stayingIn } from '../../config/known-members.ts';
 import { hasData } from '../../config/view-note.ts';
-import { configDefault } from '../connection.ts';
+import { configDefault, loginOption } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { describeEnding, shellCode, spawnNode } from './node-process.ts';
@@ -16,6 +16,7 @@ interface CheckOptions {
   readonly dataDirectory?: string;
   readonly listen?: string;
   readonly url?: string;
+  readonly login?: 'none';
   readonly json?: boolean;
 }
 
@@ -28,7 +29,7 @@ const help = `
 Exit codes (those of the first node that could not start):
   0   all nodes can start
   64  invalid command line
-  65  invalid configuration, certificates or resource limits
+  65  invalid configuration, certificates or resource limits, or no "login" for an address beyond loopback
   69  the address is in use, or does not belong to this machine
   73  the data directory is inaccessible or belongs to another node, or the node was removed
   74  the disk is full, or the data is damaged`;
@@ -43,6 +44,7 @@ export function registerCheck(program: Command, terminal: Terminal, finish: (cod
     .option('--data-directory <directory>', 'the nodes’ data directory (overrides the configuration)')
     .option('--listen <address>', 'with --id: as for dtp node')
     .option('--url <address>', 'with --id: as for dtp node')
+    .addOption(loginOption('as for dtp node'))
     .option('--json', 'print one JSON object per node; errors too')
     .addHelpText('after', help)
     .action(async (options: CheckOptions) => {

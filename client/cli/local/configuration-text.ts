@@ -42,8 +42,8 @@ export function configurationText({
   "dataDirectory": ${inLine(dataDirectory)},
 
   // Other nodes and clients connect to a node at its url. You can change it while the nodes are stopped.
-  // For several machines, give each this file, with their addresses in a private network, and start its node there:
-  // npx dtp node --id n1
+  // For several machines, write their addresses, and set "tls" and "login" as npx dtp certs says.
+  // Give each machine this file, and start its node there: npx dtp node --id n1
   "nodes": [
 ${nodes.map((node) => `    ${inLine(node)},`).join('\n')}
   ],

@@ -34,6 +34,8 @@ export interface NodeOptions {
   /** Where it accepts connections, and where others dial it, if not as the configuration says. */
   readonly listen?: string | undefined;
   readonly url?: string | undefined;
+  /** Lets it serve beyond loopback although its configuration has no `login`. */
+  readonly login?: 'none' | undefined;
   /** Where other members are, whatever the configuration and the view say. */
   readonly peers?: readonly { readonly id: string; readonly url: string }[] | undefined;
   /** Further members to ask for the view. */
@@ -80,6 +82,7 @@ export function spawnNode(options: NodeOptions, onLine?: OnLine): NodeProcess {
     ...(dataDirectory === undefined ? [] : ['--data-directory', dataDirectory]),
     ...(options.isEmbedded === true ? ['--embedded'] : []),
     ...addresses,
+    ...(options.login === undefined ? [] : ['--login', options.login]),
     ...peers.flatMap((peer) => ['--peer', `${peer.id}=${peer.url}`]),
     ...join.flatMap((seed) => ['--join', seed]),
     ...(vet ? ['--vet'] : []),

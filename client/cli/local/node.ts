@@ -3,7 +3,7 @@ import { Option, type Command } from 'commander';
 import { cleanAddress } from '../../config/address.ts';
 import { addressesIn } from '../../config/find.ts';
 import { isTlsUrl, withScheme } from '../../wire/transport/scheme.ts';
-import { configDefault } from '../connection.ts';
+import { configDefault, loginOption } from '../connection.ts';
 import { InputError, processExitCodesHelp } from '../exit-codes.ts';
 import { chosenNode, embeddedOption, type NodeChoice } from './node-choice.ts';
 import { NotStarted, settingsWanted, tlsOf, type JoinOptions } from './node-join.ts';
@@ -22,8 +22,8 @@ const joinHelp = `
   5   --join: the cluster refuses the change; --processes: too little memory or too many members
 
 Examples:
-  dtp node --data ./data --url ws://10.0.0.1:7101
-  dtp node --join ws://10.0.0.1:7101 --id n4 --url ws://10.0.0.4:7101
+  dtp node --data ./data --url ws://10.0.0.1:7101 --login none
+  dtp node --join ws://10.0.0.1:7101 --id n4 --url ws://10.0.0.4:7101 --login none
   dtp node --id n1 --processes 4`;
 
 const addressFor = (flag: string) => (text: string): string => {
@@ -49,6 +49,7 @@ export function registerNode(program: Command, terminal: Terminal, finish: (code
     .option('--data-directory <directory>', 'the nodes’ data directory (overrides the configuration)')
     .option('--listen <address>', 'the listen address, such as 0.0.0.0:7101 or :7101 (default: that of the node’s URL)')
     .option('--url <address>', 'the address that other nodes and clients connect to (overrides the configuration)', addressFor('--url'))
+    .addOption(loginOption('serve beyond loopback without logins, unless the configuration has "login"'))
     .option('--join <urls>', 'one or more members of the cluster to join', (text) => addressesIn(text).map(addressFor('--join')))
     .option('--weight <number>', 'with --join: its share of the partitions, relative to the others (default: 1)', numberFor('--weight'))
     .option('--zone <name>', 'with --join: its zone')

@@ -1,6 +1,6 @@
 /** `dtp gateway`. The general help loads this module too, so the gateway itself is imported only to run it. */
 import { Option, type Command } from 'commander';
-import { parsePort, withConnectionOptions } from '../../cli/connection.ts';
+import { loginOption, parsePort, withConnectionOptions } from '../../cli/connection.ts';
 import { definitionsOf, withDefinitionsOption } from '../../cli/definitions.ts';
 import type { GatewayOptions } from './run.ts';
 
@@ -23,7 +23,8 @@ export function registerGateway(program: Command): void {
     .option('--host <address>', 'the address to listen on', (text) => text.replace(/^\[(.*)\]$/, '$1'), '127.0.0.1')
     .option('--certificate <file>', 'serve HTTPS with this certificate')
     .option('--key <file>', 'its private key (default: the .key file beside it)')
-    .option('--behind-proxy', 'allow plain HTTP beyond loopback, and any host name');
+    .option('--behind-proxy', 'allow plain HTTP beyond loopback, and any host name')
+    .addOption(loginOption('serve requests without a token beyond loopback, if the nodes accept them'));
   withDefinitionsOption(command, 'a module that exports the application’s spaces, queues, sagas and workflows', {
     hasFormerName: true,
   })

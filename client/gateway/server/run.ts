@@ -1,6 +1,7 @@
 /** Runs the gateway's process until a signal stops it. */
 import { isIPv6 } from 'node:net';
 import { makeLog, type LogLevel } from '../../../node/runtime/log.ts';
+import { isLoopbackName } from '../../../node/runtime/port/listen-address.ts';
 import { clusterOf, encryptionOf, tlsOf, type ConnectionOptions } from '../../cli/connection.ts';
 import { InputError } from '../../cli/exit-codes.ts';
 import type { DefinitionsOptions } from '../../cli/definitions.ts';
@@ -23,6 +24,7 @@ export interface GatewayOptions extends ConnectionOptions, DefinitionsOptions {
   readonly certificate?: string;
   readonly key?: string;
   readonly behindProxy?: boolean;
+  readonly login?: 'none';
   readonly logLevel: LogLevel;
 }
 
@@ -32,7 +34,7 @@ const probeMs = 2_000;
 
 export async function runGateway(options: GatewayOptions, definitions: Definitions | undefined): Promise<void> {
   const { host, certificate, key, behindProxy: isBehindProxy } = options;
-  const isLoopback = /^(localhost|::1|127(\.\d+){3})$/i.test(host);
+  const isLoopback = isLoopbackName(host);
   if (key !== undefined && certificate === undefined) throw new InputError('--key needs --certificate.', 'usage');
   if (!isLoopback && certificate === undefined && isBehindProxy !== true) {
     const advice = 'Pass --certificate, or --behind-proxy if a proxy provides TLS.';
@@ -43,7 +45,13 @@ export async function runGateway(options: GatewayOptions, definitions: Definitio
   }
   const log = makeLog({ level: options.logLevel, node: 'gateway', readable: options.json !== true });
   const { environment, openAs, nodes, isLocal } = locate(options);
-  const handler = new Handler(environment, openAs, new Application(definitions), options.convertValues);
+  const needsToken = !isLoopback && options.login !== 'none';
+  // The nodes may be down at the start, or stop requiring logins later.
+  const openIfAllowed: Open = (token) =>
+    needsToken && token === undefined
+      ? Promise.reject(new DtpError('login-failed', 'This gateway requires a login.'))
+      : openAs(token);
+  const handler = new Handler(environment, openIfAllowed, new Application(definitions), options.convertValues);
   const tls = certificate === undefined ? undefined : { certificate, key };
   const server = new GatewayServer({
     handler,
@@ -53,13 +61,20 @@ export async function runGateway(options: GatewayOptions, definitions: Definitio
     reachesCluster: prober(environment, nodes, handler.logins),
   });
   try {
-    const refusal = await handler.logins.use('', async () => null).catch((error: DtpError) => error);
+    const anonymous = needsToken ? openAs(undefined).then((db) => db.close()) : handler.logins.use('', async () => {});
+    const refusal = await anonymous.then(
+      () => null,
+      (error: DtpError) => error,
+    );
     if (refusal?.code === 'unreachable' && nodes.length > 0) {
       const advice = isLocal ? { advice: 'To start the cluster of this folder: npx dtp up' } : {};
       log.warn({ why: refusal.message, ...advice }, 'no node can be reached yet');
     } else if (refusal !== null && refusal.code !== 'login-failed') throw refusal;
-    if (refusal === null && !isLoopback)
-      log.warn({}, 'logins are not required, so anyone who reaches the gateway has all data');
+    if (refusal === null && needsToken) {
+      const problem = `The database requires no login, so with --host ${host} other machines would have all data.`;
+      const advice = 'Set "login": "required" for its nodes. To serve everyone on a private network, pass --login none.';
+      throw new InputError(`${problem} ${advice}`, 'usage');
+    }
     const port = await server.listen(options.port, host).catch(({ message }: Error) => {
       throw new InputError(`The gateway cannot listen: ${message}. Choose another --port or --host.`, 'usage');
     });

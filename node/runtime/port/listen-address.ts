@@ -27,3 +27,6 @@ export function parseListenAddress(text: string, portDefault?: number): ListenAd
 export function isLoopback(address: string): boolean {
   return address === '::1' || /^(::ffff:)?127\./.test(address);
 }
+
+/** The same for a host as it is written, without a lookup. */
+export const isLoopbackName = (host = ''): boolean => /^(localhost|\[?::1\]?|127(\.\d+){3})$/i.test(host);

@@ -31,10 +31,7 @@ const websocketsOnly: PortOptions = {
   answer: () => ({ status: 404, text: 'there is nothing here' }),
 };
 
-const warnings = {
-  open: 'other machines may reach this port, and there is no authentication: who reaches it can read and change all data',
-  noTls: 'other machines may reach this port, and there is no TLS: none of them can log in',
-};
+const noTls = 'other machines may reach this port, and there is no TLS: none of them can log in';
 
 /** `at` is a text only where nobody has looked at it before. `guard`: of a node with TLS or logins. */
 export function listen(
@@ -69,7 +66,7 @@ export function listen(
     state = 'open';
     const { address: host } = server.address() as AddressInfo;
     isExposed = !isLoopback(host);
-    if (isExposed && !guard?.credentials) log.warn({ address: host, port: address.port }, warnings[guard ? 'noTls' : 'open']);
+    if (isExposed && guard?.credentials === null) log.warn({ address: host, port: address.port }, noTls);
     done();
   });
   server.on('error', (error) => {

@@ -47,15 +47,19 @@ it('systemd: an existing cluster keeps its nodes and settings, and gets warnings
   const project = newProject();
   const nodes = ['a:1', 'a:2', 'b:1', 'c:1'].map((address, at) => ({ id: `x${at}`, url: `ws://${address}` }));
   project.write('cluster.config.json', JSON.stringify({ cluster: 'shop', nodes, partitions: 64 }));
+  expect(await project.dtp('init', '--for', 'systemd')).toMatchObject({
+    code: 5,
+    stderr: expect.stringContaining('has no "login"'),
+  });
+  project.write('cluster.config.json', JSON.stringify({ cluster: 'shop', nodes, partitions: 64, login: 'none' }));
   const { isNew, warnings } = await project.init('systemd');
   expect(isNew).toBe(false);
   expect(warnings).toEqual([
     expect.stringContaining('x0 and x1 on a can hold replicas of the same key'),
     expect.stringContaining('move its folder to /var/lib/dtp/shop'),
-    expect.stringContaining('does not require logins'),
   ]);
   const installed = new ClusterFile(project.path('deploy/systemd/machines/a/cluster.config.json'));
-  expect(installed.document.content).toMatchObject({ nodes, partitions: 64, dataDirectory: '/var/lib/dtp/shop' });
+  expect(installed.document.content).toMatchObject({ nodes, partitions: 64, login: 'none', dataDirectory: '/var/lib/dtp/shop' });
   expect(project.read('deploy/systemd/machines/a/install.sh')).toContain('--now dtp-shop@x0 dtp-shop@x1\n');
   expect(project.read('deploy/systemd/prometheus.yaml')).not.toMatch(/https|authorization/);
 });

@@ -126,3 +126,24 @@ it('refuses plain HTTP beyond loopback', async () => {
     stderr: expect.stringContaining('--behind-proxy'),
   });
 });
+
+it('beyond loopback, serves a database without logins only with --login none', async () => {
+  const project = newProject();
+  const exposed = ['--host', '0.0.0.0', '--behind-proxy'];
+  expect(await project.dtp('gateway', ...exposed, '--data', 'data')).toMatchObject({
+    code: 64,
+    stderr: expect.stringContaining('--login none'),
+  });
+  const errorOf = async (...words) => {
+    const gateway = await startGateway(project.path(), [...exposed, ...words]);
+    onTestFinished(() => void gateway.child.kill('SIGKILL'));
+    const client = awsClient(gateway.url.replace('0.0.0.0', '127.0.0.1'), { maxAttempts: 1 });
+    const answer = await client.listTables({}).catch((error) => error);
+    gateway.child.kill('SIGKILL');
+    return answer.message;
+  };
+  expect(await errorOf('--data', 'data', '--login', 'none')).toBeUndefined();
+  // Nodes that are down cannot say whether they require logins.
+  const down = `ws://127.0.0.1:${(await freePorts(1))[0]}`;
+  expect(await errorOf('--nodes', down, '--timeout', '200')).toContain('This gateway requires a login');
+});
