@@ -240,7 +240,7 @@ const file = section({
   encryption: encryption.optional(),
   /** Whether clients must say who they are; `optional` is for the time between the other two. The default holds only on loopback. */
   login: oneOf(loginModes).default('none'),
-  /** Whether releasing the keys that a joined transaction holds needs the right to write them. */
+  /** Whether releasing the keys that a joined transaction holds needs the right to write them. By default it does. */
   recoveryNeedsKeyRights: z.boolean(must('true or false')).optional(),
   /** On by default where clients log in. Without logins, no entry could name a user. */
   audit: audit.optional(),
@@ -364,7 +364,7 @@ function check(content: unknown, isOfFile = false): { readonly config: ClusterCo
   const view = { epoch: 1, cluster, partitions, replicationFactor, members };
   const auditSettings = values.audit === undefined && login !== 'none' ? audit.parse(true) : values.audit;
   const optional = { ...secured, ...(auditSettings && { audit: auditSettings }) };
-  const rights = values.recoveryNeedsKeyRights === true && { recoveryNeedsKeyRights: true };
+  const rights = values.recoveryNeedsKeyRights === false && { recoveryNeedsKeyRights: false };
   const stated = (content as z.input<typeof file>).login !== undefined && { isLoginStated: true };
   return { config: { ...optional, ...rights, ...stated, listen, view, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } };
 }

@@ -37,7 +37,7 @@ export interface Participant<Handle = unknown> extends RecoveryOptions {
    * `prepare` only checks, and `finish` must commit durably. It needs `outcome`.
    */
   readonly decides?: boolean | undefined;
-  /** Recovery leaves a branch to an operator if its rollback cannot be proven. By default it rolls back and warns. */
+  /** With `false`, recovery rolls a branch back although it may have committed, and warns. By default it is left to an operator. */
   readonly isStrict?: boolean | undefined;
   /** @internal The same object for a participant and for the wrappers around it. */
   readonly unwrapped?: object;

@@ -201,7 +201,7 @@ export class Recovery {
       // Either clock may be behind.
       const ageMs = Math.max(this.#router.environment.clock.wallMs() - startedAtMs, record.unchangedMs);
       const isPresumed = decision === 'rollback' && ageMs >= keepMs;
-      if (isPresumed && participant.isStrict === true) {
+      if (isPresumed && participant.isStrict !== false) {
         const advice = 'Look for its rows in the database, then run dtp participants --commit or --rollback.';
         throw participantError(
           'not-ready',
@@ -305,7 +305,7 @@ export class Recovery {
   #warnOfPresumedRollback(branch: string, cause: string): void {
     this.#warn(
       `branch ${branch} was rolled back, because ${cause}. If a data directory was copied or the participant was restored, ` +
-        "its transaction may have committed, so check the data. The participant's option strict leaves such a branch to an operator.",
+        "its transaction may have committed, so check the data. Without strict: false, the participant leaves such a branch to an operator.",
     );
   }
 

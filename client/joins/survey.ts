@@ -126,7 +126,7 @@ export async function survey(
     failure ??= { error };
     isBlocked = false;
   }
-  const findings = findingsOf(facts, router.environment.clock.wallMs(), participant?.isStrict === true);
+  const findings = findingsOf(facts, router.environment.clock.wallMs(), participant?.isStrict !== false);
   if (failure === undefined) return { findings };
   const suffix = ` The check failed: ${messageOf(failure.error)}`;
   return { findings: findings.map((finding) => ({ ...finding, reason: finding.reason + suffix })), failure, isBlocked };

@@ -2,35 +2,34 @@
  * Runs a transaction's function in the async context of its caller, and tracks the calls that the function makes.
  *
  * Tracking finds two mistakes: the use of a joined database's pool (pool-use.ts), and `db.set` in place of `tx.set`
- * (self-conflict.ts). Only an AsyncLocalStorage shows who makes a call. Entering one takes time, so few functions are tracked.
+ * (self-conflict.ts). Only an AsyncLocalStorage shows who makes a call. Entering one takes time, so a function is tracked only
+ * if the process has a joined pool, or its transaction keeps failing.
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import type { EncodedKey } from '../keys/keys.ts';
-import type { Environment } from '../wire/environment.ts';
 import type { DtpError } from '../wire/errors.ts';
 
-/** By `PoolWatch`: whether its participant is strict. */
-export type JoinedPools = Map<object, boolean>;
-
-/** The pools that one run of a function has joined and used. */
-export interface PoolUse {
-  readonly environment: Pick<Environment, 'warn'>;
-  readonly joined: JoinedPools;
+/** The pools that one run of a function has joined and used, each by its `PoolWatch`. */
+export class PoolUse {
+  joined: Set<object> | undefined;
+  used: Set<object> | undefined;
   /** Of the function that started this transaction. */
   outer: PoolUse | undefined;
-  readonly used: Set<object>;
-  isRunning: boolean;
-  refusal?: DtpError;
+  isRunning = true;
+  refusal: DtpError | undefined;
+
+  /** Call it when the function has ended. Returns the refusal, which the function may have caught. */
+  end(): DtpError | undefined {
+    this.isRunning = false;
+    // Transactions that start each other would otherwise form an endless chain.
+    this.outer = undefined;
+    return this.refusal;
+  }
 }
 
 export interface Watched {
   wroteOutside(key: EncodedKey): void;
 }
-
-/** The use of pools is tracked in the first functions after a pool becomes known, and then only in a sample. */
-const firstRuns = 1_000;
-/** A prime, so that a periodic workload does not hide a function. */
-const sampleEvery = 251;
 
 /** A context outlives its transaction, which refers to its caller's context. `unwatch` cuts that chain here. */
 interface Watch {
@@ -44,61 +43,33 @@ interface Tracked {
 
 const tracked = new AsyncLocalStorage<Tracked>();
 const allWatched = new Map<Watched, Watch>();
-/** Since the last pool became known. Null until the first. */
-let runs: number | null = null;
-let tracksAll = false;
+let hasPools = false;
 
-export function startSampling(): void {
-  runs = 0;
+export function trackPools(): void {
+  hasPools = true;
 }
 
-/** For a participant with the option `strict`. */
-export function trackAllFunctions(): void {
-  tracksAll = true;
-}
+/** For the next run of a function. Undefined while the process has no pool to watch. */
+export const newPoolUse = (): PoolUse | undefined => (hasPools ? new PoolUse() : undefined);
 
 export class FunctionContext extends AsyncResource {
   constructor() {
     super('DTP_TRANSACTION');
   }
 
-  /** `watched` hears of the function's writes until `unwatch`. Functions that work in the same branch share `joined`. */
-  run<R>(
-    environment: PoolUse['environment'],
-    fn: () => Promise<R>,
-    watched?: Watched,
-    joined?: JoinedPools,
-  ): Promise<R> {
-    const isSampled = runs !== null && (tracksAll || ++runs <= firstRuns || runs % sampleEvery === 0);
-    if (!isSampled && watched === undefined) return this.runInAsyncScope(fn);
-    return this.runInAsyncScope(() => {
-      const outer = tracked.getStore();
-      const store = { pools: outer?.pools, watched: watched === undefined ? outer?.watched : watchOf(watched) };
-      if (!isSampled) return tracked.run(store, fn);
-      const pools: PoolUse = {
-        environment,
-        joined: joined ?? new Map(),
-        outer: outer?.pools,
-        used: new Set(),
-        isRunning: true,
-      };
-      const end = (): void => {
-        pools.isRunning = false;
-        // Transactions that start each other would otherwise form an endless chain.
-        pools.outer = undefined;
-      };
-      try {
-        const result = tracked.run({ ...store, pools }, fn);
-        result.then(end, end);
-        if (!tracksAll) return result;
-        // The function may have caught the refusal.
-        return result.then((value) => (pools.refusal === undefined ? value : Promise.reject(pools.refusal)));
-      } catch (error) {
-        end();
-        throw error;
-      }
-    });
+  /** `watched` hears of the function's writes until `unwatch`. The caller ends `pools`. */
+  run<R>(fn: () => Promise<R>, pools: PoolUse | undefined, watched?: Watched): Promise<R> {
+    if (pools === undefined && watched === undefined) return this.runInAsyncScope(fn);
+    return this.runInAsyncScope(runTracked<R>, undefined, fn, pools, watched);
   }
+}
+
+function runTracked<R>(fn: () => Promise<R>, pools: PoolUse | undefined, watched: Watched | undefined): Promise<R> {
+  const outer = tracked.getStore();
+  if (pools !== undefined) pools.outer = outer?.pools;
+  // The end of the async scope leaves it again. `tracked.run` would copy the context a second time.
+  tracked.enterWith({ pools, watched: watched === undefined ? outer?.watched : watchOf(watched) });
+  return fn();
 }
 
 function watchOf(target: Watched): Watch {

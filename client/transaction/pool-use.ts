@@ -1,16 +1,15 @@
 /**
- * Notices when a transaction's function joins a database and also uses that database's pool, where a write commits alone.
+ * Refuses a transaction's function that joins a database and also uses that database's pool, where a write commits alone.
  * This cannot see a pool that the client does not know, or a connection that was borrowed before the function began.
  */
 import { DtpError } from '../wire/errors.ts';
-import { currentPoolUse, startSampling, type PoolUse } from './function-context.ts';
+import { currentPoolUse, trackPools, type PoolUse } from './function-context.ts';
 
 const watches = new WeakMap<object, PoolWatch>();
 
 export class PoolWatch {
   readonly #owner: string;
   #isExempt = false;
-  #hasWarned = false;
 
   /** Wraps the method by which the pool lends a connection. Pools emit their events in the context of another caller. */
   static of(pool: object, method: string, owner: string): PoolWatch {
@@ -24,7 +23,7 @@ export class PoolWatch {
   private constructor(pool: object, method: string, owner: string) {
     this.#owner = owner;
     watches.set(pool, this);
-    startSampling();
+    trackPools();
     const lend = Reflect.get(pool, method) as (...args: unknown[]) => unknown;
     const value = (...args: unknown[]): unknown => {
       const refusal = this.#isExempt ? undefined : this.#used(currentPoolUse());
@@ -36,11 +35,11 @@ export class PoolWatch {
     Reflect.defineProperty(pool, method, { value, configurable: true, writable: true });
   }
 
-  /** Call it in the context of the function that joins. */
-  joined(isStrict: boolean): void {
+  /** Call it in the context of the function that joins a strict participant. */
+  joined(): void {
     const use = currentPoolUse();
     if (use?.isRunning !== true) return;
-    use.joined.set(this, isStrict);
+    (use.joined ??= new Set()).add(this);
     const refusal = this.#check(use);
     if (refusal !== undefined) throw refusal;
   }
@@ -57,22 +56,15 @@ export class PoolWatch {
 
   #used(use: PoolUse | undefined): DtpError | undefined {
     if (use?.isRunning !== true) return undefined;
-    use.used.add(this);
+    (use.used ??= new Set()).add(this);
     return this.#check(use) ?? this.#used(use.outer);
   }
 
   #check(use: PoolUse): DtpError | undefined {
-    if (!use.joined.has(this) || !use.used.has(this)) return undefined;
+    if (use.joined?.has(this) !== true || use.used?.has(this) !== true) return undefined;
     const advice = 'Use the joined connection, or move the query out of the function.';
     const problem = `A function that called tx.join, or the handler of an xaService, also used the pool of ${this.#owner}.`;
     const message = `${problem} A write there commits alone, and again on each retry. ${advice}`;
-    if (use.joined.get(this) === true) return (use.refusal ??= new DtpError('invalid-argument', message, { advice }));
-    if (!this.#hasWarned)
-      use.environment.warn?.(
-        `${message} Run node with --trace-warnings to see where. The participant's option strict refuses this.`,
-        'DTP_POOL_IN_TRANSACTION',
-      );
-    this.#hasWarned = true;
-    return undefined;
+    return (use.refusal ??= new DtpError('invalid-argument', message, { advice }));
   }
 }

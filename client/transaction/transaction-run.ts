@@ -9,7 +9,7 @@
  */
 import { types } from 'node:util';
 import { isInDefinedTenant, tenantOf, type SelectedTenant } from '../keys/tenant-selector.ts';
-import { FunctionContext, isAnyWatched, reportWrite, unwatch, type Watched } from './function-context.ts';
+import { FunctionContext, isAnyWatched, newPoolUse, reportWrite, unwatch, type PoolUse, type Watched } from './function-context.ts';
 import { Attempt, type AttemptOwner, type Outcome } from './attempt.ts';
 import { Call, type Delay, type Obstacle } from '../connection/call.ts';
 import type { CallSubject } from '../connection/call-trace.ts';
@@ -226,15 +226,19 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     const isCurrent = (): boolean => this.#phase.at === 'running' && this.#transaction === transaction;
     // An async function that awaits nothing is done before this is true.
     let hasWaited = false;
-    this.#runFunction(transaction).then(
+    const pools = newPoolUse();
+    this.#runFunction(transaction, pools).then(
       (result) => {
+        const refusal = pools?.end();
         if (!isCurrent()) return;
+        if (refusal !== undefined) return this.#threw(refusal);
         const key = transaction.unheardKey(hasWaited || (this.#hasPromised && !types.isAsyncFunction(this.#run)));
         if (key !== undefined) warnOfUnusedRead(this.router.environment, key);
         this.#result = result;
         this.#drain();
       },
       (error: unknown) => {
+        pools?.end();
         if (isCurrent()) this.#threw(error);
       },
     );
@@ -251,14 +255,14 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     return this.#active;
   }
 
-  #runFunction(transaction: Tx): Promise<R> {
+  #runFunction(transaction: Tx, pools: PoolUse | undefined): Promise<R> {
     try {
       const run = (): Promise<R> => {
         const result = this.#run(transaction);
         this.#hasPromised = typeof (result as PromiseLike<R> | undefined)?.then === 'function';
         return Promise.resolve(result);
       };
-      return this.#caller.run(this.router.environment, run, this.#losses.streak?.isSuspect === true ? this : undefined);
+      return this.#caller.run(run, pools, this.#losses.streak?.isSuspect === true ? this : undefined);
     } catch (error) {
       return Promise.reject(error as Error); // A function that isn't async.
     }

@@ -122,7 +122,7 @@ export class Authorizer {
     this.#quotas.set(identity.name, quota);
     const client = new AuthenticatedClient(options.session, identity, this.#users, quota);
     const mayRelease = (key: string): boolean =>
-      this.#options.recoveryNeedsKeyRights !== true || client.rights.mayWrite(key);
+      this.#options.recoveryNeedsKeyRights === false || client.rights.mayWrite(key);
     const caller = new Caller({
       ...observed,
       session: client,

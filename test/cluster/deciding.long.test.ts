@@ -260,11 +260,11 @@ it('a cluster with a node of 0.3.0 refuses the transaction at either coordinator
   }
 });
 
-it('with strict, MongoDB refuses an operation without the joined session', async () => {
+it('MongoDB refuses an operation without the joined session', async () => {
   const client = new MongoClient(places.mongodb.url);
   const own = await open(':memory:', { timeoutMs: 60_000 });
   onTestFinished(() => own.close().then(() => client.close()));
-  const shop = mongodb(client, { name: 'strict', strict: true });
+  const shop = mongodb(client, { name: 'strict' });
   const notes = client.db().collection('notes');
   const run = (work) => own.transaction((tx) => tx.join(shop).then(work));
   await run((session) => notes.insertOne({ n: 1 }, { session }).then(() => notes.find({}, { session }).toArray()));

@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { createPool } from 'mysql2/promise';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { mariadbPool, postgresPool, SqlServers } from '../../bench/participants/sql-servers.ts';
 import { open } from '../../client/index.ts';
@@ -37,8 +38,6 @@ function target(dialect, options = {}, poolOptions = {}) {
   return { dialect, login, pool, participant: (isMysql ? mysql : postgres)(pool, { name: dialect, ...options }) };
 }
 
-const strictTarget = (dialect, options) => target(dialect, { ...options, strict: true });
-
 const rowsOf = (result) => result.rows ?? result[0];
 const idsIn = async (dialect) =>
   rowsOf(await admin[dialect].query('SELECT id FROM authors ORDER BY id')).map(({ id }) => id);
@@ -46,7 +45,6 @@ const countIn = (dialect) => async (id) => Number((await idsIn(dialect)).include
 const insert = (id) => `INSERT INTO authors (id) VALUES ('${id}')`;
 const run = (participant, use, options) => db.transaction(async (tx) => use(await tx.join(participant), tx), options);
 const fail = () => Promise.reject(new Error('on purpose'));
-const poolWarnings = () => warnings.filter((text) => text.includes('also used the pool'));
 
 beforeAll(async () => {
   process.on('warning', ({ message }) => warnings.push(message));
@@ -106,7 +104,7 @@ describe.each(cases)('%s on %s %j', (name, dialect, options) => {
       orm.values(orm.outside, '1 AS one'),
     ]);
     expect(outcomes.map(({ reason }) => reason?.code ?? reason?.message).join()).toBe(',on purpose,bound-crossed,,');
-    expect([await idsIn(dialect), await db.get('orm'), poolWarnings()]).toEqual([['committed', 'run 2'], name, []]);
+    expect([await idsIn(dialect), await db.get('orm')]).toEqual([['committed', 'run 2'], name]);
   });
 
   it('nests its own transactions, and ends with the branch', async () => {
@@ -132,16 +130,20 @@ describe.each(cases)('%s on %s %j', (name, dialect, options) => {
     expect(await idsIn(dialect)).toEqual([]);
   });
 
-  it('converts values as on its pool, and warns once when the function uses that pool', async () => {
+  it('converts values as on its pool, which only strict: false lets the function use', async () => {
     const columns = "9007199254740993 AS big, DATE '2024-02-29' AS date, TIMESTAMP '2024-02-29 12:00:00' AS time";
     await orm.insert(orm.outside, 'a');
-    const read = (handle) => Promise.all([handle, orm.outside, orm.outside].map((on) => orm.values(on, columns)));
-    const [inside, outside] = await joined(read);
-    expect([inside.length, inside, poolWarnings().length]).toEqual([1, outside, 1]);
+    const own = target(dialect, { ...options, strict: false });
+    const lenient = { ...own, ...(await orms[name](own)) };
+    onTestFinished(() => lenient.close?.());
+    const [inside, outside] = await run(lenient.participant, async (sql) =>
+      Promise.all([await lenient.on(sql), lenient.outside].map((on) => lenient.values(on, columns))),
+    );
+    expect([inside.length, inside, warnings]).toEqual([1, outside, []]);
   });
 
-  it('with strict, refuses a write through that pool, but not that of another caller', async () => {
-    const own = strictTarget(dialect, options);
+  it('refuses a write through that pool, but not that of another caller', async () => {
+    const own = target(dialect, options);
     const strict = { ...own, ...(await orms[name](own)) };
     onTestFinished(() => strict.close?.());
     const write = (id, more) =>
@@ -154,9 +156,8 @@ describe.each(cases)('%s on %s %j', (name, dialect, options) => {
   });
 });
 
-it('with strict, checks the use of the pool in every function, also before the join', async () => {
-  const { pool, participant } = strictTarget('postgres');
-  for (let i = 0; i < 1_010; i++) await db.transaction(() => {});
+it('checks the use of the pool in every function, also before the join', async () => {
+  const { pool, participant } = target('postgres');
   await expect(run(participant, () => pool.query(insert('a')))).rejects.toMatchObject({ code: 'invalid-argument' });
   await expect(db.transaction((tx) => pool.query('SELECT').then(() => tx.join(participant)))).rejects.toThrow(
     'also used',
@@ -165,10 +166,28 @@ it('with strict, checks the use of the pool in every function, also before the j
   expect(await idsIn('postgres')).toEqual(['b']);
 });
 
+it('does not blame a function for the connection that MySQL’s pool opens for a waiting caller', async () => {
+  const { login } = target('mysql');
+  const pool = createPool({ ...login, connectionLimit: 2 });
+  pools.push(pool);
+  const participant = mysql(pool, { name: 'mysql' });
+  await run(participant, () => {});
+  const borrowed = await pool.getConnection();
+  const joined = Promise.withResolvers();
+  const waiting = joined.promise.then(() => pool.query(insert('a')));
+  await run(participant, async (sql) => {
+    joined.resolve();
+    await sql.query(insert('b'));
+    borrowed.destroy();
+    await waiting;
+  });
+  expect(await idsIn('mysql')).toEqual(['a', 'b']);
+});
+
 it.each(['postgres', 'mysql'])(
-  'with strict, refuses the pool of %s in an inner transaction and in an xaService',
+  'refuses the pool of %s in an inner transaction and in an xaService',
   async (dialect) => {
-    const { pool, participant } = strictTarget(dialect);
+    const { pool, participant } = target(dialect);
     const inner = () => db.transaction(() => pool.query(insert('a'))).catch(() => {});
     await expect(run(participant, inner)).rejects.toThrow('also used the pool');
     const errors = [];
@@ -191,8 +210,8 @@ it.each(['postgres', 'mysql'])(
   },
 );
 
-it('with strict, refuses an ORM with another search path each time', async () => {
-  const own = strictTarget('postgres');
+it('refuses an ORM with another search path each time', async () => {
+  const own = target('postgres');
   const knex = requireLibrary('knex')({ client: 'pg', connection: own.login, searchPath: ['information_schema'] });
   onTestFinished(() => knex.destroy());
   for (let i = 0; i < 2; i++)
@@ -245,11 +264,10 @@ it('names mistakes in the set-up of an ORM', async () => {
   let inner;
   prisma(participant, (config) => (inner = prismaClient(config)));
   await expect(inner.author.count()).rejects.toThrow('used directly');
-  const knex = requireLibrary('knex')({ client: 'pg', connection: login, searchPath: ['tenant'] });
+  const knex = requireLibrary('knex')({ client: 'pg', connection: login, });
   await expect(run(target('mysql').participant, (sql) => knexOn(sql, knex))).rejects.toThrow('needs mysql');
   await expect(run(participant, async (sql) => (await knexOn(sql, knex)).commit())).rejects.toThrow('commits for you');
   await knex.destroy();
-  expect(warnings).toContainEqual(expect.stringContaining('differ in database, search path'));
 });
 
 it('Prisma Migrate sees no drift, and a marker table keeps its identity when it is moved', async () => {

@@ -143,7 +143,10 @@ describe('PostgreSQL, for a user without special rights', () => {
     await expect(old.transaction((tx) => tx.join(slow))).rejects.toThrow('lost');
     await old.participants.recover().then(() => old.close());
     await pool.query(`BEGIN; PREPARE TRANSACTION '${branch}'`);
-    const report = await (await opened(data)).participants.recover(postgres(pool, { name: 'billing' }));
+    const { participants } = await opened(data);
+    const left = await participants.recover(postgres(pool, { name: 'billing' }));
+    expect(left).toMatchObject({ open: [{ branch, state: 'other-timeline' }], finished: [] });
+    const report = await participants.recover(postgres(pool, { name: 'billing', strict: false }));
     expect(report).toMatchObject({ open: [], finished: [{ branch, decision: 'rollback' }] });
     expect(warnings()).toContain(`${branch} was rolled back`);
   });
@@ -319,7 +322,7 @@ describe('SQLite', () => {
   });
 });
 
-it('with recoveryNeedsKeyRights, only a user who may write the held keys recovers them', async () => {
+it('only a user who may write the held keys recovers them', async () => {
   const directory = servers.makeDirectory('cluster');
   const url = `wss://127.0.0.1:${(await freePorts(1))[0]}`;
   const tls = { certificate: 'certs/{id}.pem', key: 'certs/{id}.key', authority: 'certs/authority.pem' };
@@ -329,7 +332,6 @@ it('with recoveryNeedsKeyRights, only a user who may write the held keys recover
     nodes: [{ id: 'n1', url }],
     tls,
     login: 'required',
-    recoveryNeedsKeyRights: true,
   };
   writeFileSync(path.join(directory, 'cluster.config.json'), JSON.stringify(config));
   await runDtp(['certs'], directory);
@@ -354,7 +356,7 @@ it('with recoveryNeedsKeyRights, only a user who may write the held keys recover
   };
   await leaveUndecided(db, shop, 'paid', 'commit');
   expect((await recoverAs('helper')).open).toMatchObject([
-    { state: 'deciding', reason: expect.stringContaining('recoveryNeedsKeyRights') },
+    { state: 'deciding', reason: expect.stringContaining('may not write the keys') },
   ]);
   expect(statesOf(await recoverAs('shop', ['paid']))).toEqual([]);
 });
@@ -362,13 +364,12 @@ it('with recoveryNeedsKeyRights, only a user who may write the held keys recover
 describe('a copy of the data directory', () => {
   const copyOf = (data, copy = newPath()) => (cpSync(data, copy, { recursive: true }), copy);
 
-  it('with strict, leaves the prepared branches of the original alone', async () => {
+  it('leaves the prepared branches of the original alone', async () => {
     const data = newPath();
     const branches = new Map();
     const finish = (ending) => async (branch) => void branches.set(branch, ending);
     const stock = {
       name: 'stock',
-      isStrict: true,
       begin: async (branch) => ({ prepare: () => finish('prepared')(branch), release() {} }),
       commit: finish('commit'),
       rollback: finish('rollback'),
@@ -385,7 +386,7 @@ describe('a copy of the data directory', () => {
     expect([...branches.values()]).toEqual(['commit']);
   });
 
-  it.each([true, false])('never discards keys silently after their commit has expired (strict: %s)', async (strict) => {
+  it.each([undefined, false])('never discards keys silently after their commit has expired (strict: %s)', async (strict) => {
     const data = newPath();
     const database = newSqlite();
     const brief = sqlite(database, { name: 'books', keepDecisionsMs: 1 });
@@ -401,8 +402,8 @@ describe('a copy of the data directory', () => {
     const db = await opened(data);
     const { open: left } = await db.participants.recover(books);
     const held = [{ state: 'deciding', reason: expect.stringContaining('keepDecisionsMs') }];
-    expect(left).toMatchObject(strict ? held : []);
-    expect(warnings().includes(`${branch} was rolled back`)).toBe(!strict);
+    expect(left).toMatchObject(strict === false ? [] : held);
+    expect(warnings().includes(`${branch} was rolled back`)).toBe(strict === false);
     await db.participants.decide(branch, 'commit');
     expect(await db.get('paid')).toBe(true);
     expect(statesOf(await db.participants.recover(books))).toEqual(['damaged']);

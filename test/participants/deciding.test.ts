@@ -115,7 +115,7 @@ describe('a deciding participant', () => {
       expect(await db.get('n')).toBe(1);
     }));
 
-  it('is recovered by a user without rights to the keys, and soon after a transaction meets them', async () => {
+  it('is recovered only by a user with rights to the keys, and soon after a transaction meets them', async () => {
     const rights = [featurePrefix('participant', 'billing')];
     const roles = { join: { read: rights, write: rights }, shop: { read: [['n']], write: [['n']] } };
     await simulate(
@@ -136,7 +136,10 @@ describe('a deciding participant', () => {
         const recoverer = database.participant(helper);
         const [{ branch }] = (await helper.participants.list(recoverer)).open;
         await expect(helper.participants.decide(branch, 'rollback')).rejects.toThrow('needs admin');
-        expect((await helper.participants.recover(recoverer)).finished).toMatchObject([{ branch, decision: 'commit' }]);
+        const left = [{ branch, reason: expect.stringContaining('may not write the keys') }];
+        expect(await helper.participants.recover(recoverer)).toMatchObject({ open: left, finished: [] });
+        const { finished } = await shop.participants.recover(database.participant(shop, unprepared));
+        expect(finished).toMatchObject([{ branch, decision: 'commit' }]);
         await expect(add(helper)).rejects.toMatchObject({ code: 'not-allowed' });
         await helper.close();
         await die();

@@ -131,7 +131,7 @@ it.each(['commit', 'rollback'])(
   'a call that recovery overtakes with a %s resolves only with its keys',
   async (answer) => {
     const rights = [featurePrefix('participant', 'billing')];
-    const access = { roles: { join: { read: rights, write: rights } }, users: { helper: ['join'] } };
+    const access = { roles: { join: { read: rights, write: [...rights, ['n']] } }, users: { helper: ['join'] } };
     await simulate({ nodes: 1, ...access }, async ({ db, cluster }) => {
       const database = cluster.database('billing');
       const helper = await cluster.connect({ user: 'helper' });

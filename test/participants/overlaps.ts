@@ -357,14 +357,14 @@ export function testHiddenTriggers(setUp) {
     await admin.participant.identity();
     await admin.elsewhere(`CREATE USER ${user}; GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO ${user}`);
     await admin.elsewhere(`GRANT ${mysqld ? 'XA_RECOVER_ADMIN' : 'PROCESS'} ON *.* TO ${user}`);
-    const orm = await setUp('Kysely', 'mysql', { user: 'teller', isHurried: true });
+    const orm = await setUp('Kysely', 'mysql', { user: 'teller', isHurried: true, strict: false });
     const joined = (program, on = orm) =>
       on.joined(async (_, pool) => run('mysql', { a: await pool.getConnection(), pool }, program, true)).catch(textOf);
     expect(await joined('a.begin a.apply.ann pool.authors a.rollback')).toContain('overlaps with');
     expect(await joined('pool.add.10 a.begin a.apply.ann pool.authors a.commit')).toContain('overlaps with');
     expect(await joined('a.begin a.apply.ann pool.get.10 a.rollback')).toContainEqual([{ n: 0 }]);
     expect(await joined('a.begin a.apply.ann pool.lockAuthors a.rollback')).toContain('overlaps with');
-    const strict = await setUp('Kysely', 'mysql', { user: 'teller', isHurried: true, strict: true });
+    const strict = await setUp('Kysely', 'mysql', { user: 'teller', isHurried: true });
     for (const step of ['authors', 'lockAuthors', 'praise', 'publish'])
       expect(await joined(`pool.apply.bob a.begin a.apply.ann pool.${step} a.commit`, strict)).toContain(
         'overlaps with',

@@ -43,9 +43,11 @@ it('finishes the branches of a restored copy as they were decided, and lets the 
     await sleep(21_000);
     expect(await db.count({ startsWith: featurePrefix('participant') })).toBe(0);
     for (const branch of state.branches.keys()) state.branches.set(branch, 'prepared');
-    const strict = await db.participants.recover({ ...participant, isStrict: true });
+    const strict = await db.participants.recover();
     expect(strict.open.map((branch) => branch.state)).toEqual(Array(3).fill('other-timeline'));
     await sleep(15_000);
+    expect([...state.branches.values()]).toEqual(Array(3).fill('prepared'));
+    await db.participants.recover({ ...participant, isStrict: false });
     expect([...state.branches.values()]).toEqual(Array(3).fill('rollback'));
   });
 });

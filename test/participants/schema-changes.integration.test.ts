@@ -217,8 +217,8 @@ it('does not warn of idle users, or of its own statement that waits for the bran
 
 it('a strict participant must be able to see all changes', async () => {
   const join = (participant) => db.transaction(async (tx) => void (await tx.join(participant)));
-  await expect(join(mysql(poolOf('app'), { name: 'a', strict: true }))).rejects.toThrow('GRANT PROCESS');
-  await join(mysql(poolOf('root'), { name: 'b', strict: true }));
+  await expect(join(mysql(poolOf('app'), { name: 'a' }))).rejects.toThrow('GRANT PROCESS');
+  await join(mysql(poolOf('root'), { name: 'b' }));
 });
 
 /** Recovers through a pool that awaits `hook(statement, otherConnections, connection)` before it sends a statement. */

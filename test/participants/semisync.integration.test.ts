@@ -20,7 +20,7 @@ it('commits no key after an abandoned wait for the replica, and warns of asynchr
   // In MySQL, only the timeout ends the wait.
   for (const setting of ['wait_point = AFTER_SYNC', `timeout = ${mysqld ? 500 : 600_000}`, 'enabled = 1'])
     await set(setting);
-  const stock = mysql(pool, { name: 'stock' });
+  const stock = mysql(pool, { name: 'stock', strict: false });
   const pay = () => db.transaction((tx) => tx.join(stock).then(() => void tx.set('paid', true)));
   let outcome;
   void pay().then(
@@ -46,7 +46,7 @@ it('commits no key after an abandoned wait for the replica, and warns of asynchr
     'DtpWarning',
     'DTP_PARTICIPANT_SETTINGS',
   );
-  const strict = mysql(pool, { name: 'stock', strict: true });
+  const strict = mysql(pool, { name: 'stock' });
   await pool.query('SET GLOBAL sync_binlog = 0');
   await expect(db.transaction((tx) => tx.join(strict))).rejects.toThrow('sync_binlog is 0');
   await pool.query('SET GLOBAL sync_binlog = 1');

@@ -256,7 +256,8 @@ describe('MariaDB', () => {
     const warnings = [];
     const listen = ({ message }) => warnings.push(message);
     process.on('warning', listen);
-    const stock = mysql(maria.pool(), { name: 'stock', lockTimeoutMs: 60_000 });
+    const stock = mysql(maria.pool(), { name: 'stock', lockTimeoutMs: 60_000, strict: false });
+    await expect(run(maria.make(maria.pool()), () => {})).rejects.toThrow('shop.legacy (MyISAM)');
     const write = (sql) => sql.query('INSERT INTO legacy VALUES (1)');
     await expect(run(stock, (sql) => write(sql).then(lost))).rejects.toThrow('lost');
     // This one is rolled back after it was prepared.
@@ -267,38 +268,31 @@ describe('MariaDB', () => {
       2_000,
     );
     process.off('warning', listen);
-    expect(warnings.filter((text) => text.includes('shop.legacy (MyISAM)'))).toHaveLength(1);
   });
 
-  it('commits although the search for such tables fails', async () => {
-    const pool = maria.pool();
-    pool.pool.on('connection', (connection) => {
-      const query = connection.query.bind(connection);
-      connection.query = (sql, ...rest) => query(/\.ENGINES/.test(sql.sql ?? sql) ? 'unsupported' : sql, ...rest);
-    });
-    expect(await run(maria.make(pool), () => 'done')).toBe('done');
-  });
-
-  it('warns of a server that does not flush', async () => {
+  it('with strict: false, warns of a server that does not flush', async () => {
     await maria.rows('SET GLOBAL innodb_flush_log_at_trx_commit = 0');
     onTestFinished(() => maria.rows('SET GLOBAL innodb_flush_log_at_trx_commit = 1'));
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
     onTestFinished(() => warn.mockRestore());
-    expect(await run(maria.make(maria.pool()), () => 'done')).toBe('done');
+    expect(await run(mysql(maria.pool(), { name: 'stock', strict: false }), () => 'done')).toBe('done');
     expect(warn.mock.calls.join().match(/innodb_flush_log_at_trx_commit is 0/g)).toHaveLength(1);
   });
 
-  it('with strict, begins no branch on a server that does not flush, but still recovers', async () => {
-    const stock = mysql(maria.pool(), { name: 'stock', strict: true });
+  it('begins no branch on a server that does not flush, but still recovers', async () => {
+    const pool = maria.pool();
+    const stock = mysql(pool, { name: 'stock' });
     await strand(stock);
     await maria.rows('SET GLOBAL innodb_flush_log_at_trx_commit = 2');
     onTestFinished(() => maria.rows('SET GLOBAL innodb_flush_log_at_trx_commit = 1'));
     await expect(run(stock, () => {})).rejects.toThrow('innodb_flush_log_at_trx_commit is 2');
+    const settings = 'SELECT @@lock_wait_timeout AS n, @@wait_timeout AS idle';
+    expect((await pool.query(settings))[0]).toEqual(await maria.rows(settings));
     expect(await db.participants.recover(stock)).toMatchObject({ failures: [] });
     expect(await valueIn(maria)).toBe(1);
   });
 
-  it('with strict, begins no branch beside a table without transactions, but still recovers', async () => {
+  it('with strict: true, begins no branch beside such a table in another database, but still recovers', async () => {
     const stock = mysql(maria.pool(), { name: 'stock', strict: true });
     await strand(stock);
     await maria.rows('CREATE DATABASE attic');
@@ -306,6 +300,7 @@ describe('MariaDB', () => {
     expect(await db.participants.recover(stock)).toMatchObject({ failures: [] });
     const write = () => run(stock, (sql) => sql.query('INSERT INTO attic.cache VALUES (1)'));
     await expect(write()).rejects.toThrow('attic.cache (MEMORY)');
+    await run(maria.make(maria.pool()), () => {});
     await maria.rows('ALTER TABLE attic.cache ENGINE = InnoDB');
     await write();
     expect([await valueIn(maria), await maria.rows('SELECT n FROM attic.cache')]).toEqual([1, [{ n: 1 }]]);

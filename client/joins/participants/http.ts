@@ -24,7 +24,7 @@ export interface HttpOptions extends RecoveryOptions {
   headers?: Record<string, string> | (() => Record<string, string> | Promise<Record<string, string>>) | undefined;
   /** By default the global `fetch`. */
   fetch?: typeof fetch | undefined;
-  /** Leaves a reservation without a known decision to an operator. By default recovery cancels it and warns. */
+  /** With `false`, recovery cancels a reservation without a known decision, and warns. By default it is left to an operator. */
   strict?: boolean | undefined;
 }
 
@@ -75,7 +75,7 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
 
   constructor(url: URL, options: HttpOptions) {
     this.name = checkName(options.name);
-    this.isStrict = flagOf('strict', options.strict);
+    this.isStrict = flagOf('strict', options.strict ?? true);
     Object.assign(this, recoveryOptionsOf(options));
     this.#url = url;
     this.#options = options;

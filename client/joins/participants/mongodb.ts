@@ -21,7 +21,7 @@ export interface MongodbOptions extends RecoveryOptions {
   database?: string | undefined;
   /** By default `dtp_branches`. */
   collection?: string | undefined;
-  /** Refuses an operation without the joined session inside the function. By default that only warns. */
+  /** `false` allows what could break atomicity, such as an operation without the joined session inside the function. */
   strict?: boolean | undefined;
 }
 
@@ -67,7 +67,7 @@ export function mongodb(client: MongoClient, options: MongodbOptions): Participa
     withoutTracking(watch.exempt(() => new MongoConnection(client, markers, settings.name)));
   const driver: SqlDriver<ClientSession> = {
     async connect() {
-      watch.joined(settings.strict);
+      if (settings.strict) watch.joined();
       return connect();
     },
     connectForRecovery: connect,

@@ -2,12 +2,13 @@
 import type { Connection as CallbackConnection, Pool as CallbackPool } from 'mysql2';
 import type { Pool, PoolConnection, ResultSetHeader, RowDataPacket } from 'mysql2/promise';
 import { participantError, type Decision, type Participant } from '../participant.ts';
+import { untracked } from '../../transaction/function-context.ts';
 import { PoolWatch } from '../../transaction/pool-use.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import { emitWarning } from '../../wire/warnings.ts';
 import { isMarkedForRollback, joinedMysql, notInThisState, type JoinedMysql } from './mysql/client.ts';
-import { checkFlushes, Semisync } from './mysql/durability.ts';
+import { checkFlushes, ifFlushing, Semisync } from './mysql/durability.ts';
 import { EngineCheck } from './mysql/engines.ts';
 import { LockTurns } from './mysql/lock-turns.ts';
 import { ReservePool } from './mysql/pool.ts';
@@ -46,6 +47,8 @@ export function mysql(pool: Pool | CallbackPool, options: SqlOptions): Participa
 }
 
 const errors = {
+  /** A wrong value or type for a variable. */
+  wrongSetting: [1231, 1232] as readonly unknown[],
   tooManyConnections: 1040,
   databaseDenied: 1044,
   noDatabase: 1046,
@@ -86,7 +89,7 @@ class MysqlDriver implements SqlDriver<JoinedMysql> {
     this.#pool = pool;
     this.#reserve = new ReservePool(pool);
     this.#lockReserve = new ReservePool(pool);
-    this.#watch = PoolWatch.of(pool.pool ?? pool, 'getConnection', `participant "${settings.name}"`);
+    this.#watch = watchOf(pool.pool ?? pool, `participant "${settings.name}"`);
     this.settings = settings;
     this.risks = new Risks(settings.name, settings.strict);
     this.semisync = new Semisync(settings.name, this.risks);
@@ -95,7 +98,7 @@ class MysqlDriver implements SqlDriver<JoinedMysql> {
   }
 
   async connect(): Promise<SqlConnection<JoinedMysql>> {
-    this.#watch.joined(this.settings.strict);
+    if (this.settings.strict) this.#watch.joined();
     return new MysqlConnection(await this.#watch.exempt(() => this.#pool.getConnection()), this);
   }
 
@@ -133,6 +136,16 @@ class MysqlDriver implements SqlDriver<JoinedMysql> {
     const config = this.#pool.pool?.config as { connectionLimit?: number } | undefined;
     return poolExhausted(this.settings.name, 'connectionLimit', config?.connectionLimit, cause);
   }
+}
+
+/** When a connection is lost, the pool asks itself for another on behalf of a waiting caller, in the context of the loss. */
+function watchOf(pool: object, owner: string): PoolWatch {
+  const release: unknown = Reflect.get(pool, 'releaseConnection');
+  if (!PoolWatch.has(pool) && typeof release === 'function') {
+    const value = (connection: unknown): unknown => untracked(() => release.call(pool, connection));
+    Reflect.defineProperty(pool, 'releaseConnection', { value, configurable: true, writable: true });
+  }
+  return PoolWatch.of(pool, 'getConnection', owner);
 }
 
 class MysqlConnection implements SqlConnection<JoinedMysql> {
@@ -187,17 +200,23 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     const seconds = Math.max(1, Math.round(lockTimeoutMs / 1_000));
     const idleSeconds = `CAST(LEAST(@@wait_timeout, ${Math.ceil(limitMs / 1_000)}) AS UNSIGNED)`;
     this.#driver.semisync.beforeBranch();
-    if (this.#driver.settings.strict) await checkFlushes(this.#driver.risks, (sql) => this.#rows(sql));
     if (this.#driver.isSchemaCheckDue) await this.#schemaChanges.requireSafe();
     this.#driver.isSchemaCheckDue = false;
-    await this.#driver.engines.beforeBranch((sql) => this.#rows(sql), Math.ceil(lockTimeoutMs / 8));
+    await this.#driver.engines.beforeBranch((sql) => this.#rows(sql));
     await this.#restoreSession();
     // The named lock lets another connection find this one, also through a proxy.
     this.#undo.set('lock', `@dtp_lock = RELEASE_LOCK(${literal(branch)})`);
+    const { strict } = this.#driver.settings;
     await this.#override(
-      { innodb_lock_wait_timeout: seconds, lock_wait_timeout: seconds, wait_timeout: idleSeconds },
+      { innodb_lock_wait_timeout: seconds, lock_wait_timeout: strict ? ifFlushing(seconds) : seconds, wait_timeout: idleSeconds },
       `@dtp_lock = GET_LOCK(${literal(branch)}, 0)`,
-    );
+    ).catch(async (error: unknown) => {
+      if (!errors.wrongSetting.includes(errnoOf(error))) throw error;
+      // The statement has assigned nothing, but may have taken the lock.
+      for (const name of this.#undo.keys()) if (name !== 'lock') this.#undo.delete(name);
+      await checkFlushes(this.#driver.risks, (sql) => this.#rows(sql));
+      throw error;
+    });
     this.#branch = branch;
     await this.#start(branch, this.#driver.settings.isolation);
   }

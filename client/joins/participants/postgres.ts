@@ -86,7 +86,7 @@ class PostgresDriver implements SqlDriver<JoinedPostgres> {
   }
 
   async connect(): Promise<SqlConnection<JoinedPostgres>> {
-    this.#watch.joined(this.settings.strict);
+    if (this.settings.strict) this.#watch.joined();
     return new PostgresConnection(await this.#watch.exempt(() => this.#pool.connect()), this);
   }
 

@@ -13,7 +13,6 @@ import {
 } from '../participant.ts';
 import type { Branch, BranchContext, BranchOrigin, Decision, Ending, Participant } from '../participant.ts';
 import { boundedInteger, flagOf, invalid, refuseUnknown } from '../../options.ts';
-import { trackAllFunctions } from '../../transaction/function-context.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { limits } from '../../wire/limits.ts';
 import { messageOf } from '../../wire/message-of.ts';
@@ -33,7 +32,7 @@ export interface SqlOptions extends RecoveryOptions {
   isolation?: (typeof isolationLevels)[number] | undefined;
   /** Above read committed, lets transactions that expect a pool read the branch's snapshot. By default they see current rows or fail. */
   sharedSnapshot?: boolean | undefined;
-  /** Refuses what could break atomicity or isolation, such as use of the pool inside the function. By default that only warns. */
+  /** `false` allows what could break atomicity or isolation, such as use of the pool inside the function. */
   strict?: boolean | undefined;
   /** A statement waits between half of this time and all of it for a lock. Then the transaction runs again. By default 2,000. */
   lockTimeoutMs?: number | undefined;
@@ -46,6 +45,8 @@ export interface SqlSettings extends RecoveryOptions {
   readonly isolation: SqlOptions['isolation'];
   readonly sharedSnapshot: boolean;
   readonly strict: boolean;
+  /** Whether tables without transactions count in all databases of a MySQL server. */
+  readonly checksAllDatabases: boolean;
   readonly lockTimeoutMs: number;
   readonly table: string;
   readonly isDefaultTable: boolean;
@@ -74,7 +75,8 @@ export function sqlSettingsOf(options: SqlOptions): SqlSettings {
     name: checkName(name),
     isolation,
     sharedSnapshot: flagOf('sharedSnapshot', options.sharedSnapshot),
-    strict: flagOf('strict', options.strict),
+    strict: flagOf('strict', options.strict ?? true),
+    checksAllDatabases: options.strict === true,
     lockTimeoutMs,
     table,
     isDefaultTable: options.table === undefined,
@@ -114,7 +116,6 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
     this.name = name;
     this.decides = others.decides === true;
     this.isStrict = others.strict;
-    if (this.isStrict) trackAllFunctions();
     this.#driver = driver;
     this.#keepMs = others.keepDecisionsMs ?? keepDecisionsMsDefault;
     this.#lockTimeoutMs = lockTimeoutMs;

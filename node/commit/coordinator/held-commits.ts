@@ -39,8 +39,7 @@ const tooLarge = [
 ] as const;
 
 const lacksKeyRights =
-  'This user may not write the keys that the transaction holds, which the setting recoveryNeedsKeyRights requires. ' +
-  'Recover as a user who may.';
+  'This user may not write the keys that the transaction holds. Recover as a user who may.';
 
 export class HeldCommits {
   readonly #options: HeldCommitsOptions;

@@ -34,7 +34,7 @@ it('a context keeps a watched transaction only until its end', async () => {
   const written = [];
   const start = async () => {
     const watched = { wroteOutside: (key) => written.push(key) };
-    const snapshot = await new FunctionContext().run({}, async () => AsyncLocalStorage.snapshot(), watched);
+    const snapshot = await new FunctionContext().run(async () => AsyncLocalStorage.snapshot(), undefined, watched);
     return [snapshot, new WeakRef(watched)];
   };
   const [inContext, watched] = await start();

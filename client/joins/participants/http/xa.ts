@@ -9,10 +9,10 @@ import { randomUUID } from 'node:crypto';
 import { parseBranchName } from '../../branch-name.ts';
 import { checkParticipant, type BranchContext, type Decision, type Participant } from '../../participant.ts';
 import { invalid, refuseUnknown } from '../../../options.ts';
-import { FunctionContext, type JoinedPools } from '../../../transaction/function-context.ts';
+import { FunctionContext, PoolUse } from '../../../transaction/function-context.ts';
 import { DtpError } from '../../../wire/errors.ts';
 import { limits } from '../../../wire/limits.ts';
-import { emitWarning, warnOfError } from '../../../wire/warnings.ts';
+import { warnOfError } from '../../../wire/warnings.ts';
 import { failure, refusalOf, retentionDays, serviceOf, type Answer, type Request, type TccService } from './service.ts';
 import type { SqlBranch } from '../sql-branch.ts';
 import type { SqlParticipant } from '../sql-participant.ts';
@@ -32,7 +32,6 @@ const defaultTimeoutMs = 10_000;
 /** The caller's cancel or confirm normally arrives within this time after its deadline. */
 const graceMs = 1_000;
 const pruneEveryMs = 60_000;
-const warnings = { warn: emitWarning };
 
 /** The prefix hides a branch from the service's own recovery. The time comes first, so that old markers form a range. */
 const localPrefix = 'dtx_';
@@ -78,13 +77,23 @@ export function xaService<Sql, Payload = unknown, Result = unknown>(
   );
 }
 
+/** Runs a part of the branch's work like a transaction's function, which must not use the pool. */
+async function tracked<T>({ pools }: { readonly pools: Set<object> }, work: () => T | Promise<T>): Promise<T> {
+  const use = new PoolUse();
+  use.joined = pools;
+  const result = await new FunctionContext().run(async () => work(), use).finally(() => use.end());
+  if (use.refusal !== undefined) throw use.refusal;
+  return result;
+}
+
 /** A branch while it has a connection in this process. */
 interface Session<Sql> {
   readonly name: string;
   readonly ending: AbortController;
   readonly timer: NodeJS.Timeout;
   readonly deadlineAtMs: number;
-  readonly pools: JoinedPools;
+  /** The pools that its calls have joined. */
+  readonly pools: Set<object>;
   branch?: SqlBranch<Sql>;
   /** Null while a request runs, and after the last one. */
   token: string | null;
@@ -124,14 +133,12 @@ class XaService<Sql> {
     const { signal } = session.ending;
     session.token = null;
     try {
-      const tracked = <T>(work: () => T | Promise<T>): Promise<T> =>
-        new FunctionContext().run(warnings, async () => work(), undefined, session.pools);
-      session.branch ??= (await tracked(() =>
+      session.branch ??= (await tracked(session, () =>
         this.#participant.begin(localName(branch), contextOf(session)),
       )) as SqlBranch<Sql>;
       const { handle } = session.branch;
       signal.throwIfAborted();
-      const result = action === 'prepare' ? undefined : await tracked(() => this.#handler(handle, payload, branch));
+      const result = action === 'prepare' ? undefined : await tracked(session, () => this.#handler(handle, payload, branch));
       signal.throwIfAborted();
       if (action === 'call')
         return { status: 200, body: { state: 'open', result, token: (session.token = randomUUID()) } };
@@ -164,7 +171,7 @@ class XaService<Sql> {
       ending: new AbortController(),
       timer: setTimeout(() => void this.#close(session), timeoutMs + graceMs).unref(),
       deadlineAtMs: performance.now() + timeoutMs,
-      pools: new Map(),
+      pools: new Set(),
       token: null,
       hasConflict: false,
     };

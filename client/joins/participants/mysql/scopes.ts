@@ -23,7 +23,6 @@ import type { Overlap, WriteOrder } from '../nesting/overtaking-writes.ts';
 import type { HiddenTriggers, OpenWrites, Query } from '../nesting/spare-reads.ts';
 import { isSavepointCommand, isWriting, traitsOf } from '../nesting/statement-traits.ts';
 import { conflictCondition, insertIn, type KeyColumn } from '../nesting/upserts.ts';
-import { emitWarning } from '../../../wire/warnings.ts';
 
 export interface MysqlBranch {
   /** The participant's option. */
@@ -325,14 +324,8 @@ export class MysqlScopes implements SavepointHost<unknown[]> {
     );
     const hiding = purpose === 'overlap' && !hidesTriggers.has(this.owner) ? await this.#mayHideTriggers(names) : [];
     if (hiding.length === 0) return found;
-    // By default, this would also stop the programs that have no triggers.
     if (this.#branch.strict) return [...found, ...hiding.map((name): Definition => [name, 'trigger', null])];
     hidesTriggers.add(this.owner);
-    emitWarning(
-      'MySQL may hide triggers from this user, so a statement beside a nested transaction can use uncommitted rows that they write. ' +
-        "Grant the user TRIGGER on each database that it writes to, or set the participant's option strict.",
-      'DTP_PARTICIPANT_SETTINGS',
-    );
     return found;
   }
 

@@ -3,8 +3,7 @@
  * sees current rows, and none of an open nested transaction. It lacks the branch's finished writes and its settings, so the
  * comparison proves something only if those cannot affect the query. Otherwise the server must show that it uses other rows.
  *
- * Nothing proves that a hidden trigger affects a plain insert, an upsert or a write with a join. Those run unless the participant is
- * strict, because a refusal would also stop correct programs.
+ * Nothing proves that a hidden trigger affects a plain insert, an upsert or a write with a join. Those run only with `strict: false`.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Effect, IndirectUse } from './indirect-use.ts';

@@ -4,7 +4,6 @@
  */
 import { PoolWatch } from '../../../transaction/pool-use.ts';
 import { DtpError } from '../../../wire/errors.ts';
-import { emitWarning } from '../../../wire/warnings.ts';
 import { lenderOf } from '../lender.ts';
 
 /** What `tx.join` returns for PostgreSQL or MySQL. */
@@ -40,7 +39,8 @@ interface Template {
   readonly connection: OrmConnection;
   /** Its database, search path and time zone. */
   readonly session: string;
-  comparison?: 'equal' | 'different';
+  /** Set once the joined connection was found to have the same. */
+  isEqual?: true;
 }
 
 const templates = new WeakMap<object, Promise<Template>>();
@@ -77,7 +77,8 @@ export async function converterFor(sql: JoinedSql, pool: OrmPool): Promise<(conn
   if (pool.driverPool !== undefined && PoolWatch.has(pool.driverPool)) return (connection) => connection;
   const [lender] = pool.lender;
   const watch = PoolWatch.of(...pool.lender, pool.name);
-  watch.joined(lenderOf(sql).isStrict === true);
+  const isStrict = lenderOf(sql).isStrict !== false;
+  if (isStrict) watch.joined();
   const inspect = async (): Promise<Template> => {
     const [connection, release] = await watch.exempt(() => pool.borrow());
     return { connection, session: await describe(connection, sessionOf[dialect]).finally(release) };
@@ -87,24 +88,20 @@ export async function converterFor(sql: JoinedSql, pool: OrmPool): Promise<(conn
     templates.delete(lender);
     throw error;
   });
-  await compareSessions(sql, template, sessionOf[dialect], pool.name);
+  if (isStrict && template.isEqual !== true) await compareSessions(sql, template, sessionOf[dialect], pool.name);
   return (connection) =>
     (dialect === 'mysql' ? likeMysql : likePostgres)(connection as unknown as OrmConnection, template.connection);
 }
 
 async function compareSessions(sql: JoinedSql, template: Template, select: string, orm: string): Promise<void> {
   const lender = lenderOf(sql);
-  if (template.comparison === 'equal' || (template.comparison === 'different' && lender.isStrict !== true)) return;
   const own = template.session;
   const other = await lender.probe(select);
   if (other === undefined) return;
-  const hasWarned = template.comparison === 'different';
-  template.comparison = other === own ? 'equal' : 'different';
-  if (other === own) return;
+  if (other === own) return void (template.isEqual = true);
   const problem = `${orm} (${own}) and the joined connection (${other}) differ in database, search path or local time at noon UTC.`;
   const advice = "Give the participant's pool the same settings.";
-  if (lender.isStrict === true) throw lender.refuse(problem, advice);
-  if (!hasWarned) emitWarning(`${problem} ${advice}`, 'DTP_PARTICIPANT_SETTINGS');
+  throw lender.refuse(problem, advice);
 }
 
 /** The joined connection refuses both statements, and says what to do instead. */
