@@ -69,7 +69,9 @@ it('beyond loopback, a node starts or joins only with a stated login', async () 
   const url = `ws://127.0.0.1:${port}`;
   const refusal = { code: 65, stderr: expect.stringMatching(/requires no login.*--login none/) };
   const check = async (...words) => (await cluster.dtp('check', '--id', 'n1', '--listen', ...words)).code;
-  expect([await check(`:${port}`), await check('localhost'), await check('0.0.0.0', '--login', 'none')]).toEqual([65, 0, 0]);
+  expect([await check(`:${port}`), await check('localhost'), await check('0.0.0.0', '--login', 'none')]).toEqual([
+    65, 0, 0,
+  ]);
   expect(await check('0.0.0.0', '--login', 'required')).toBe(64);
   expect(await cluster.dtp('node', '--data', 'embedded', '--url', url, '--listen', '0.0.0.0')).toMatchObject(refusal);
 

@@ -264,7 +264,7 @@ it('names mistakes in the set-up of an ORM', async () => {
   let inner;
   prisma(participant, (config) => (inner = prismaClient(config)));
   await expect(inner.author.count()).rejects.toThrow('used directly');
-  const knex = requireLibrary('knex')({ client: 'pg', connection: login, });
+  const knex = requireLibrary('knex')({ client: 'pg', connection: login });
   await expect(run(target('mysql').participant, (sql) => knexOn(sql, knex))).rejects.toThrow('needs mysql');
   await expect(run(participant, async (sql) => (await knexOn(sql, knex)).commit())).rejects.toThrow('commits for you');
   await knex.destroy();

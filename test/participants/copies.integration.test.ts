@@ -326,13 +326,7 @@ it('only a user who may write the held keys recovers them', async () => {
   const directory = servers.makeDirectory('cluster');
   const url = `wss://127.0.0.1:${(await freePorts(1))[0]}`;
   const tls = { certificate: 'certs/{id}.pem', key: 'certs/{id}.key', authority: 'certs/authority.pem' };
-  const config = {
-    cluster: 'shop',
-    partitions: 16,
-    nodes: [{ id: 'n1', url }],
-    tls,
-    login: 'required',
-  };
+  const config = { cluster: 'shop', partitions: 16, nodes: [{ id: 'n1', url }], tls, login: 'required' };
   writeFileSync(path.join(directory, 'cluster.config.json'), JSON.stringify(config));
   await runDtp(['certs'], directory);
   const node = spawn(process.execPath, [path.resolve('dist/client/cli/main.js'), 'node', '--id', 'n1'], {
@@ -386,29 +380,32 @@ describe('a copy of the data directory', () => {
     expect([...branches.values()]).toEqual(['commit']);
   });
 
-  it.each([undefined, false])('never discards keys silently after their commit has expired (strict: %s)', async (strict) => {
-    const data = newPath();
-    const database = newSqlite();
-    const brief = sqlite(database, { name: 'books', keepDecisionsMs: 1 });
-    const books = sqlite(database, { name: 'books', strict });
-    const first = await opened(data);
-    const warnings = watchWarnings();
-    const branch = await leaveUndecided(first, brief, 'paid', 'commit');
-    await first.close();
-    await brief.forget([branch]);
-    await eventually('it is forgotten', () =>
-      books.forget(['other']).then(async () => !(await books.remembersCommit(branch))),
-    );
-    const db = await opened(data);
-    const { open: left } = await db.participants.recover(books);
-    const held = [{ state: 'deciding', reason: expect.stringContaining('keepDecisionsMs') }];
-    expect(left).toMatchObject(strict === false ? [] : held);
-    expect(warnings().includes(`${branch} was rolled back`)).toBe(strict === false);
-    await db.participants.decide(branch, 'commit');
-    expect(await db.get('paid')).toBe(true);
-    expect(statesOf(await db.participants.recover(books))).toEqual(['damaged']);
-    await db.participants.forget(books, branch);
-  });
+  it.each([undefined, false])(
+    'never discards keys silently after their commit has expired (strict: %s)',
+    async (strict) => {
+      const data = newPath();
+      const database = newSqlite();
+      const brief = sqlite(database, { name: 'books', keepDecisionsMs: 1 });
+      const books = sqlite(database, { name: 'books', strict });
+      const first = await opened(data);
+      const warnings = watchWarnings();
+      const branch = await leaveUndecided(first, brief, 'paid', 'commit');
+      await first.close();
+      await brief.forget([branch]);
+      await eventually('it is forgotten', () =>
+        books.forget(['other']).then(async () => !(await books.remembersCommit(branch))),
+      );
+      const db = await opened(data);
+      const { open: left } = await db.participants.recover(books);
+      const held = [{ state: 'deciding', reason: expect.stringContaining('keepDecisionsMs') }];
+      expect(left).toMatchObject(strict === false ? [] : held);
+      expect(warnings().includes(`${branch} was rolled back`)).toBe(strict === false);
+      await db.participants.decide(branch, 'commit');
+      expect(await db.get('paid')).toBe(true);
+      expect(statesOf(await db.participants.recover(books))).toEqual(['damaged']);
+      await db.participants.forget(books, branch);
+    },
+  );
 
   it('does not hide a commit from the original by a shorter keepDecisionsMs', async () => {
     const data = newPath();

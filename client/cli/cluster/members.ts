@@ -260,7 +260,9 @@ async function replaceMachine(
   const [first = ''] = ids;
   const seed = nodes.find(({ id, reachable }) => reachable && !ids.includes(id));
   if (seed !== undefined && ids.every((id, at) => id === processId(first, at)))
-    say(`To start them all: dtp node --join ${seed.url} --id ${first} --url ${options.with} --processes ${ids.length}${loginFlagLike(seed)}`);
+    say(
+      `To start them all: dtp node --join ${seed.url} --id ${first} --url ${options.with} --processes ${ids.length}${loginFlagLike(seed)}`,
+    );
   for (const request of requests) {
     const hasMoved = view.members.some(({ url }) => url === request.url);
     const code = await new ChangeRun(db, request, options, terminal).follow(view, nodes, hasMoved ? [] : nodes);

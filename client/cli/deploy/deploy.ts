@@ -99,7 +99,8 @@ function checkLogin(name: TargetName, { file, config }: Deployment): void {
   const isLocal = ({ id, url }: NodeAddress): boolean =>
     isLoopbackName(parseListenAddress(config.listen?.get(id) ?? url, defaultPort).host);
   if (config.isLoginStated === true || (name === 'systemd' && config.view.members.every(isLocal))) return;
-  const advice = 'Set "tls" and "login": "required" (dtp certs). To serve everyone on a private network, set "login": "none".';
+  const advice =
+    'Set "tls" and "login": "required" (dtp certs). To serve everyone on a private network, set "login": "none".';
   throw new InputError(`${file.file} has no "login", which nodes need beyond loopback. ${advice}`, 'refused');
 }
 

@@ -72,7 +72,8 @@ export async function runGateway(options: GatewayOptions, definitions: Definitio
     } else if (refusal !== null && refusal.code !== 'login-failed') throw refusal;
     if (refusal === null && needsToken) {
       const problem = `The database requires no login, so with --host ${host} other machines would have all data.`;
-      const advice = 'Set "login": "required" for its nodes. To serve everyone on a private network, pass --login none.';
+      const advice =
+        'Set "login": "required" for its nodes. To serve everyone on a private network, pass --login none.';
       throw new InputError(`${problem} ${advice}`, 'usage');
     }
     const port = await server.listen(options.port, host).catch(({ message }: Error) => {

@@ -208,7 +208,11 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     this.#undo.set('lock', `@dtp_lock = RELEASE_LOCK(${literal(branch)})`);
     const { strict } = this.#driver.settings;
     await this.#override(
-      { innodb_lock_wait_timeout: seconds, lock_wait_timeout: strict ? ifFlushing(seconds) : seconds, wait_timeout: idleSeconds },
+      {
+        innodb_lock_wait_timeout: seconds,
+        lock_wait_timeout: strict ? ifFlushing(seconds) : seconds,
+        wait_timeout: idleSeconds,
+      },
       `@dtp_lock = GET_LOCK(${literal(branch)}, 0)`,
     ).catch(async (error: unknown) => {
       if (!errors.wrongSetting.includes(errnoOf(error))) throw error;

@@ -38,8 +38,7 @@ const tooLarge = [
   `a transaction that another database decides is limited to ${bytesMax} bytes, and each list counts in every partition that it covers`,
 ] as const;
 
-const lacksKeyRights =
-  'This user may not write the keys that the transaction holds. Recover as a user who may.';
+const lacksKeyRights = 'This user may not write the keys that the transaction holds. Recover as a user who may.';
 
 export class HeldCommits {
   readonly #options: HeldCommitsOptions;

@@ -59,7 +59,12 @@ it('systemd: an existing cluster keeps its nodes and settings, and gets warnings
     expect.stringContaining('move its folder to /var/lib/dtp/shop'),
   ]);
   const installed = new ClusterFile(project.path('deploy/systemd/machines/a/cluster.config.json'));
-  expect(installed.document.content).toMatchObject({ nodes, partitions: 64, login: 'none', dataDirectory: '/var/lib/dtp/shop' });
+  expect(installed.document.content).toMatchObject({
+    nodes,
+    partitions: 64,
+    login: 'none',
+    dataDirectory: '/var/lib/dtp/shop',
+  });
   expect(project.read('deploy/systemd/machines/a/install.sh')).toContain('--now dtp-shop@x0 dtp-shop@x1\n');
   expect(project.read('deploy/systemd/prometheus.yaml')).not.toMatch(/https|authorization/);
 });

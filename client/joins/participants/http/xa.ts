@@ -138,7 +138,8 @@ class XaService<Sql> {
       )) as SqlBranch<Sql>;
       const { handle } = session.branch;
       signal.throwIfAborted();
-      const result = action === 'prepare' ? undefined : await tracked(session, () => this.#handler(handle, payload, branch));
+      const result =
+        action === 'prepare' ? undefined : await tracked(session, () => this.#handler(handle, payload, branch));
       signal.throwIfAborted();
       if (action === 'call')
         return { status: 200, body: { state: 'open', result, token: (session.token = randomUUID()) } };
