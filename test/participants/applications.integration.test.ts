@@ -255,7 +255,7 @@ it('names mistakes in the set-up of an ORM', async () => {
   expect(() => prisma(participant, prismaClient(pool))).toThrow('and a function');
   await expect(
     run(
-      prisma(participant, () => prismaClient(pool)),
+      prisma(participant, () => prismaClient(target('postgres').pool)),
       fail,
     ),
   ).rejects.toThrow('connections of its own');

@@ -8,7 +8,7 @@ import { DtpError } from '../../wire/errors.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import { emitWarning } from '../../wire/warnings.ts';
 import { isMarkedForRollback, joinedMysql, notInThisState, type JoinedMysql } from './mysql/client.ts';
-import { checkFlushes, ifFlushing, Semisync } from './mysql/durability.ts';
+import { checkFlushes, requireFlushes, Semisync } from './mysql/durability.ts';
 import { EngineCheck } from './mysql/engines.ts';
 import { LockTurns } from './mysql/lock-turns.ts';
 import { ReservePool } from './mysql/pool.ts';
@@ -47,8 +47,6 @@ export function mysql(pool: Pool | CallbackPool, options: SqlOptions): Participa
 }
 
 const errors = {
-  /** A wrong value or type for a variable. */
-  wrongSetting: [1231, 1232] as readonly unknown[],
   tooManyConnections: 1040,
   databaseDenied: 1044,
   noDatabase: 1046,
@@ -58,6 +56,7 @@ const errors = {
   lockTimeout: 1205,
   deadlock: 1213,
   privilegeNeeded: 1227,
+  wrongSetting: 1231,
   unknownXid: 1397,
   xaFailed: 1401,
   xaRolledBack: 1402,
@@ -206,18 +205,12 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     await this.#restoreSession();
     // The named lock lets another connection find this one, also through a proxy.
     this.#undo.set('lock', `@dtp_lock = RELEASE_LOCK(${literal(branch)})`);
-    const { strict } = this.#driver.settings;
     await this.#override(
-      {
-        innodb_lock_wait_timeout: seconds,
-        lock_wait_timeout: strict ? ifFlushing(seconds) : seconds,
-        wait_timeout: idleSeconds,
-      },
+      { innodb_lock_wait_timeout: seconds, lock_wait_timeout: seconds, wait_timeout: idleSeconds },
+      ...(this.#driver.settings.strict ? [requireFlushes] : []),
       `@dtp_lock = GET_LOCK(${literal(branch)}, 0)`,
     ).catch(async (error: unknown) => {
-      if (!errors.wrongSetting.includes(errnoOf(error))) throw error;
-      // The statement has assigned nothing, but may have taken the lock.
-      for (const name of this.#undo.keys()) if (name !== 'lock') this.#undo.delete(name);
+      if (errnoOf(error) !== errors.wrongSetting) throw error;
       await checkFlushes(this.#driver.risks, (sql) => this.#rows(sql));
       throw error;
     });

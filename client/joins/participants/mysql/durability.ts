@@ -19,9 +19,9 @@ export async function checkFlushes(risks: Risks, rows: Rows): Promise<void> {
   if (binlog !== '1') report(`sync_binlog is ${binlog}`);
 }
 
-/** A value that no variable accepts unless `checkFlushes` would pass. So a branch checks that without a round trip of its own. */
-export const ifFlushing = (value: number): string =>
-  `IF(@@innodb_flush_log_at_trx_commit IN (1, 3) AND (NOT @@log_bin OR @@sync_binlog = 1), ${value}, NULL)`;
+/** An assignment that changes nothing, and fails unless `checkFlushes` would pass. So a branch checks that without a round trip. */
+export const requireFlushes =
+  'SESSION sql_safe_updates = IF(@@innodb_flush_log_at_trx_commit IN (1, 3) AND (NOT @@log_bin OR @@sync_binlog = 1), @@sql_safe_updates, 2)';
 
 export class Semisync {
   isEnabled = false;
