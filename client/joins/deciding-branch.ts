@@ -24,7 +24,7 @@ import { keepDecisionsMsDefault, missingAwait, outcomeOf, participantError, used
 import type { Branch, CommitHooks, Decision, Participant } from './participant.ts';
 import { decisionOf, type BranchRecord } from './records.ts';
 import { confirmIdentity, register, type Registration } from './registry.ts';
-import { BranchNotes, note } from './trouble.ts';
+import { BranchNotes } from './trouble.ts';
 import { within } from './within.ts';
 
 interface Begun {
@@ -34,13 +34,6 @@ interface Begun {
 }
 
 const ignore = (): void => {};
-
-/** If the transaction then runs out of time or attempts, its error has this one as its cause. */
-function isTransientIn(branch: Branch, error: unknown): boolean {
-  const isTransient = branch.isTransient?.(error) === true;
-  if (isTransient) note(error, { trouble: 'outage' });
-  return isTransient;
-}
 
 export class DecidingBranch {
   readonly participant: Participant;
@@ -122,7 +115,7 @@ export class DecidingBranch {
           ...(instance && { instance }),
         },
       };
-      attempt.isTransient = (error) => isTransientIn(branch, error);
+      attempt.isTransient = (error) => this.#isTransientIn(branch, error);
       return branch.handle;
     } catch (error) {
       await branch.release();
@@ -141,7 +134,7 @@ export class DecidingBranch {
       const version = await this.#release(begun, decision);
       if (failure === null || decision === 'commit') return { kind: 'committed', version };
       const { error } = failure;
-      return isTransientIn(begun.branch, error) ? { kind: 'retry', cause: error } : { kind: 'failed', error };
+      return this.#isTransientIn(begun.branch, error) ? { kind: 'retry', cause: error } : { kind: 'failed', error };
     } catch (cause) {
       this.#registration.recovery.takeOver(begun.name);
       const participant = this.participant.name;
@@ -149,6 +142,12 @@ export class DecidingBranch {
       const message = `Participant "${participant}": branch ${begun.name} ${known} (${messageOf(cause)}). See dtp participants.`;
       return { kind: 'unknown', error: new TransactionOutcomeUnknown(message, { participant }, { cause }) };
     }
+  }
+
+  #isTransientIn(branch: Branch, error: unknown): boolean {
+    const isTransient = branch.isTransient?.(error) === true;
+    if (isTransient) this.#notes.retrying(error);
+    return isTransient;
   }
 
   async #ask({ name, record }: Begun): Promise<Decision> {

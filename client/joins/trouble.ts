@@ -9,7 +9,7 @@ import { DtpError } from '../wire/errors.ts';
 import { clockOf } from '../jobs/queue/clock.ts';
 import { currentHandler, type HandlerScope } from '../jobs/queue/rows/handler-origin.ts';
 import { hasOrigin } from '../jobs/queue/rows/origin.ts';
-import { troubleOfJoin, withCauses, type Trouble } from './driver-errors.ts';
+import { troubleOfJoin, troubleOfRetry, withCauses, type Trouble } from './driver-errors.ts';
 import type { Branch, Participant } from './participant.ts';
 
 export interface Note {
@@ -103,6 +103,11 @@ export class BranchNotes {
     const { error } = outcome;
     if (isDeadline(error)) this.timedOut(error);
     this.#note(error, this.#branch?.troubleOf?.(error));
+  }
+
+  /** If the transaction then runs out of time or attempts, its error has this one as its cause. */
+  retrying(error: unknown): void {
+    this.#note(error, troubleOfRetry(error));
   }
 
   timedOut(error: unknown): void {

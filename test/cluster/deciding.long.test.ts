@@ -24,6 +24,7 @@ import {
 import { runDyingClient } from '../../bench/participants/dying-client.ts';
 import { requireLibrary } from '../libraries.ts';
 import { leaveUndecided, statesOf } from '../participants/lost-client.ts';
+import { giveUps } from '../unit/queues/give-ups.ts';
 import { eventually, useClusters, type TestCluster } from './harness.ts';
 
 const makeCluster = useClusters();
@@ -270,4 +271,25 @@ it('MongoDB refuses an operation without the joined session', async () => {
   await run((session) => notes.insertOne({ n: 1 }, { session }).then(() => notes.find({}, { session }).toArray()));
   await expect(run(() => notes.insertOne({ n: 2 }))).rejects.toThrow('also used the pool');
   expect(await notes.distinct('n')).toEqual([1]);
+});
+
+it('gives up the jobs that MongoDB rejects every time, also if the function catches the error', async () => {
+  const client = new MongoClient(places.mongodb.url);
+  onTestFinished(() => client.close());
+  const shop = mongodb(client, { name: 'rejecting' });
+  const spots = client.db().collection<object & { _id?: number }>('spots');
+  await spots.createIndexes([{ key: { at: '2dsphere' } }, { key: { a: 1, b: 1 } }]);
+  await spots.insertOne({ _id: 1 });
+  const cases: [(session: ClientSession) => Promise<unknown>, object?][] = [
+    [(session) => spots.insertOne({ at: { type: 'Point', coordinates: [500, 500] } }, { session })],
+    [(session) => spots.insertMany([{ a: [1, 2], b: [1, 2] }], { session })],
+    [(session) => spots.aggregate([{ $project: { n: { $nothing: 1 } } }], { session }).toArray()],
+    [(session) => spots.aggregate([{ $out: 'copy' }], { session }).toArray()],
+    [(session) => spots.insertOne({ _id: 1 }, { session }).catch(() => {}), { outageMs: 0 }],
+  ];
+  for (const [request, options] of cases) {
+    await using own = await open(':memory:', { timeoutMs: 2_000 });
+    const book = async (tx) => void (await request(await tx.join(shop)));
+    expect(await giveUps.job(own, ['a'], book, { maxAttempts: 1, onError() {}, ...options })).toEqual(['a']);
+  }
 });

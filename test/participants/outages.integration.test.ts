@@ -40,6 +40,17 @@ const statements = {
     'SELECT * FROM missing': 'rejection',
     'INSERT INTO accounts (id) VALUES (10)': 'rejection',
     "DO $$ BEGIN RAISE EXCEPTION USING ERRCODE = 'SOLD0'; END $$": 'rejection',
+    "DO $$ BEGIN RAISE 'timeout expired' USING ERRCODE = '53300'; END $$": 'rejection',
+    'SELECT count(*) FROM accounts FOR UPDATE': 'rejection',
+    "SELECT '\0'": 'rejection',
+    'SELECT lastval()': 'rejection',
+    'INSERT INTO digest VALUES (1)': 'rejection',
+    'FETCH missing': 'rejection',
+    'VACUUM accounts': 'rejection',
+    'CREATE ROLE clerk; GRANT ALL ON accounts TO clerk; ALTER TABLE accounts ENABLE ROW LEVEL SECURITY; SET LOCAL ROLE clerk; INSERT INTO accounts VALUES (1)': 'rejection',
+    'CREATE ROLE clerk; SET LOCAL ROLE clerk; DELETE FROM accounts': 'unclear',
+    "CREATE SEQUENCE short MAXVALUE 2; SELECT nextval('short') FROM accounts": 'unclear',
+    'DEALLOCATE ALL; PREPARE star AS SELECT * FROM accounts; ALTER TABLE accounts ADD more int; EXECUTE star': 'unclear',
     'SET TRANSACTION READ ONLY; DELETE FROM accounts': 'unclear',
     'SELECT pg_cancel_backend(pg_backend_pid()), pg_sleep(5)': 'unclear',
     'SELECT pg_terminate_backend(pg_backend_pid())': 'unclear',
@@ -50,6 +61,16 @@ const statements = {
     'INSERT INTO accounts (id) VALUES (10)': 'rejection',
     'INSERT INTO accounts (n) VALUES (1)': 'rejection',
     "SIGNAL SQLSTATE 'SOLD0'": 'rejection',
+    "SIGNAL SQLSTATE 'SOLD0' SET MYSQL_ERRNO = 30001": 'rejection',
+    "SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 1040, MESSAGE_TEXT = 'timeout expired'": 'rejection',
+    "SELECT * FROM authors WHERE CONVERT(id USING latin1) = _utf8mb4 x'F09F9880'": 'rejection',
+    'SELECT * FROM accounts WHERE count(*) > 1': 'rejection',
+    'SELECT * FROM accounts PARTITION (missing)': 'rejection',
+    "SELECT * FROM authors WHERE MATCH (id) AGAINST ('ann')": 'rejection',
+    'SELECT @@missing': 'rejection',
+    'DELETE FROM digest': 'rejection',
+    "INSERT INTO authors (id) VALUES (JSON_EXTRACT('{', '$'))": 'rejection',
+    "INSERT INTO authors (id) VALUES (STR_TO_DATE('never', '%Y'))": 'rejection',
     "SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1290": 'unclear',
     'KILL CONNECTION_ID()': 'unclear',
   },
@@ -72,6 +93,18 @@ describe.each(['postgres', 'mysql'])('%s', (dialect) => {
     const participant = (dialect === 'mysql' ? mysql : postgres)(pool, { name: dialect });
     expect(await rowOf((tx) => tx.join(participant))).toBe(expected);
   });
+});
+
+it('waits while MariaDB has no room for a prepared statement', async () => {
+  const { participant, elsewhere } = await setUp('Kysely', 'mysql');
+  await elsewhere('SET GLOBAL max_prepared_stmt_count = 0');
+  onTestFinished(() => elsewhere('SET GLOBAL max_prepared_stmt_count = DEFAULT'));
+  expect(await rowOf(async (tx) => (await tx.join(participant)).execute('SELECT ? AS unseen', [1]))).toBe('outage');
+});
+
+it('counts a use of the pool before the join, like one after it', async () => {
+  const { participant, pool } = await setUp('Kysely', 'postgres');
+  expect(await rowOf((tx) => pool.query('SELECT').then(() => tx.join(participant)))).toBe('rejection');
 });
 
 it('waits for the lock of a table in MariaDB, as behind ALTER TABLE', async () => {

@@ -3,6 +3,7 @@ import { isDown, withCauses, type Trouble } from '../driver-errors.ts';
 import { checkName, missingAwait, participantError, usedTooLate } from '../participant.ts';
 import { recoveryOptionNames, recoveryOptionsOf, type RecoveryOptions } from '../participant.ts';
 import type { Branch, BranchContext, Ending, Participant } from '../participant.ts';
+import { meaningOfStatus } from '../server-codes.ts';
 import { flagOf, invalid, refuseUnknown } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { messageOf } from '../../wire/message-of.ts';
@@ -227,6 +228,7 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
       return participantError('not-allowed', this.name, problem, "Pass the service's token, or a login in headers.");
     if (status >= 500 || status === 429)
       return participantError('unavailable', this.name, problem, "Check the service's log.");
+    if (status === 413) return participantError('bad-message', this.name, problem, 'Send a smaller payload.');
     return this.#badAnswer(action, `status ${status} and an unexpected body`);
   }
 
@@ -243,10 +245,12 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
 function troubleOf(error: unknown): Trouble | undefined {
   if (!(error instanceof DtpError) || error.details['participant'] === undefined) return undefined;
   const { status } = error.details;
-  if (error.code !== 'unreachable') return status === 409 ? undefined : status === 429 ? 'outage' : 'unclear';
-  // `fetch` names the reason in a cause or a code. A lost connection, a redirect or a certificate comes from a running server.
-  const reasons = withCauses(error.cause).filter((each, i) => i > 0 || 'code' in each);
-  return reasons.length === 0 || reasons.some(isDown) ? 'outage' : 'unclear';
+  if (error.code !== 'unreachable') {
+    const meaning = meaningOfStatus(Number(status));
+    return meaning === 'rejection' ? undefined : meaning;
+  }
+  // A lost connection, a redirect or a certificate comes from a running server, and `fetch` also rejects an invalid header.
+  return withCauses(error.cause).some(isDown) ? 'outage' : 'unclear';
 }
 
 /** Also takes what `fetch` takes: a `Headers` object, or pairs. The value is never shown, because it holds credentials. */

@@ -1,7 +1,7 @@
 /** The table under "Outages" in docs/queues.md: which failures of a joined system use up the attempts of a job or step. */
 import { describe, expect, it } from 'vitest';
 import { PermanentError, queue, saga, workflow } from '../../../client/index.ts';
-import { troubleOfJoin, troubleOfRequest } from '../../../client/joins/driver-errors.ts';
+import { troubleOfJoin, troubleOfRequest, troubleOfRetry } from '../../../client/joins/driver-errors.ts';
 import { http } from '../../../client/participants/http.ts';
 import { giveUps } from './give-ups.ts';
 import { collect, forever, quiet, scenario } from './helpers.ts';
@@ -36,7 +36,7 @@ const casesOf = ([first, ...more]: (number | string)[]) => [
   ...more.map((answer) => ['job', answer] as const),
 ];
 
-it.each(casesOf([409]))('a %s is given up at once after status %s', (kind, status) =>
+it.each(casesOf([409, 400, 413, 422]))('a %s is given up at once after status %s', (kind, status) =>
   scenario(async ({ db }) => {
     let calls = 0;
     const book = gateway(() => (calls++, status));
@@ -246,15 +246,42 @@ it.each([
 it.each([
   [{ code: '53100', severity: 'ERROR' }, 'unclear'],
   [{ code: '42501', severity: 'ERROR' }, 'unclear'],
-  [{ code: '0A000', severity: 'ERROR', message: 'cached plan must not change result type' }, 'unclear'],
+  [{ code: '54000', severity: 'ERROR', routine: 'GetNewTransactionId' }, 'unclear'],
+  [{ code: '57P02', severity: 'FATAL' }, 'outage'],
+  [{ code: 'ENOENT' }, undefined],
+  [{ code: '0A000', severity: 'ERROR', routine: 'RevalidateCachedQuery' }, 'unclear'],
   [{ code: 'SOLD0', severity: 'ERROR', routine: 'exec_stmt_raise' }, undefined],
-  [{ code: 'ER_TABLEACCESS_DENIED_ERROR', sqlState: '42000' }, 'unclear'],
+  [{ errno: 1142, sqlState: '42000' }, 'unclear'],
   [{ errno: 3819, sqlState: 'HY000' }, undefined],
   [{ code: 'ERR_SQLITE_ERROR', errcode: 13 }, 'unclear'],
   [{ code: 'ERR_SQLITE_ERROR', errcode: 2067 }, undefined],
   [{ name: 'MongoServerError', code: 10107 }, 'unclear'],
   [{ name: 'MongoBulkWriteError', code: 11000 }, undefined],
+  [{ name: 'MongoServerError', code: 16755 }, undefined],
+  [{ name: 'MongoServerError', code: 171 }, undefined],
+  [{ name: 'MongoServerError', code: 14031 }, 'unclear'],
+  [{ name: 'MongoServerError', code: 8000, codeName: 'AtlasError' }, 'unclear'],
+  [{ name: 'MongoServerError', code: 462, errorLabels: ['SystemOverloadedError'] }, 'outage'],
   [{ name: 'TypeError' }, undefined],
 ])('takes a failed request with %j for %s', (fields, expected) => {
   expect(troubleOfRequest(errorWith(fields))).toBe(expected);
 });
+
+it.each([
+  [{ name: 'MongoServerError', code: 112 }, 'outage'],
+  [{ name: 'MongoServerError', code: 251 }, 'unclear'],
+  [{ name: 'MongoNetworkError' }, 'unclear'],
+])('takes a retry after %j for %s', (fields, expected) => {
+  expect(troubleOfRetry(errorWith(fields))).toBe(expected);
+});
+
+it('gives up a job whose request fetch refuses to send', () =>
+  scenario(async ({ db }) => {
+    const fetch = async (url, { headers }) => {
+      if (url.pathname === '/try') new Headers({ ...headers, tenant: 'line\nbreak' }).keys();
+      return { status: 200, text: async () => JSON.stringify({ state: 'cancelled', branches: [] }) };
+    };
+    const seats = http('http://127.0.0.1/', { name: 'seats', fetch });
+    const book = async (tx) => void (await (await tx.join(seats)).try(1));
+    expect(await giveUps.job(db, ['a'], book, { ...options, outageMs: 0 })).toEqual(['a']);
+  }));
