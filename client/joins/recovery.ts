@@ -305,7 +305,7 @@ export class Recovery {
   #warnOfPresumedRollback(branch: string, cause: string): void {
     this.#warn(
       `branch ${branch} was rolled back, because ${cause}. If a data directory was copied or the participant was restored, ` +
-        'its transaction may have committed, so check the data. Without strict: false, the participant leaves such a branch to an operator.',
+        'its transaction may have committed, so check the data. A strict participant leaves such a branch to an operator.',
     );
   }
 

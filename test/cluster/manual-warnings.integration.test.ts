@@ -111,6 +111,7 @@ async function warningsOf(code: string): Promise<string[]> {
     PGHOST: '127.0.0.1',
     PGPORT: String(servers.ports.postgres),
     PGUSER: 'postgres',
+    STOCK_TOKEN: 'secret',
     AWS_ENDPOINT_URL: s3.endpoint,
     AWS_ACCESS_KEY_ID: s3.credentials.accessKeyId,
     AWS_SECRET_ACCESS_KEY: s3.credentials.secretAccessKey,

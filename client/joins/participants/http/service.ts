@@ -51,7 +51,7 @@ export interface TccHandlers<Tx, Payload, Result> {
 }
 
 export interface TccService {
-  /** For your own route, which authenticates the caller. `action` is the last segment of the path, and `body` the parsed JSON. Rejects if a handler fails. */
+  /** For a route that authenticates. `action` is the path's last segment, and `body` the parsed JSON. Rejects if a handler fails. */
   respond(action: string, body: unknown): Promise<{ status: number; body: object }>;
   /** A request handler for `node:http` and Express. It serves only callers with the `token`. Reading it throws if the service has none. */
   readonly listener: (request: IncomingMessage, response: ServerResponse) => void;

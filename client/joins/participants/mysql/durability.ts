@@ -20,8 +20,8 @@ export async function checkFlushes(risks: Risks, rows: Rows): Promise<void> {
 }
 
 /** An assignment that changes nothing, and fails unless `checkFlushes` would pass. So a branch checks that without a round trip. */
-export const requireFlushes =
-  'SESSION sql_safe_updates = IF(@@innodb_flush_log_at_trx_commit IN (1, 3) AND (NOT @@log_bin OR @@sync_binlog = 1), @@sql_safe_updates, 2)';
+export const requireFlushes = `SESSION sql_safe_updates =
+  IF(@@innodb_flush_log_at_trx_commit IN (1, 3) AND (NOT @@log_bin OR @@sync_binlog = 1), @@sql_safe_updates, 2)`;
 
 export class Semisync {
   isEnabled = false;
