@@ -1,4 +1,5 @@
 /** `open`: one call for a database in a directory, in memory, or in a cluster. */
+import { checkSafeguards } from '../admin/safeguards.ts';
 import type { OpenBackupOptions } from '../backup/api-types.ts';
 import { backupApi, openWithBackup, watchWrites } from '../backup/calls.ts';
 import { encryptionOption } from '../config/key-source.ts';
@@ -29,9 +30,9 @@ export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
   create?: boolean | undefined;
   /** Whether a mostly free table file is compacted while this process runs the node; by default true. */
   autoCompact?: boolean | undefined;
-  /** Turns the audit log of a directory or of `':memory:'` on or off. A directory keeps the setting. */
+  /** Turns the audit log on or off. A directory keeps the setting. With addresses, `open` rejects if the nodes record less. */
   audit?: AuditOption | boolean | undefined;
-  /** Encrypts the directory, also an existing one. Every process that opens it needs the key. With addresses, it encrypts only backups. */
+  /** Encrypts the directory, also an existing one. Every process that opens it needs the key. With addresses, `open` rejects unless the nodes encrypt. */
   encryption?: EncryptionOptions | undefined;
   /** How long and how many old versions are kept. A directory keeps the setting. */
   history?: HistoryOption | undefined;
@@ -96,7 +97,11 @@ export async function open(location: string | URL | readonly string[], options: 
     if (typeof parsed === 'string') return await openEmbedded({ ...checked, location: parsed }, others, { backup });
     const complete = await withNodes({ ...others, nodes: parsed });
     const settings = { ...settingsOf(complete), readOnly: checked.readOnly, encryption: checked.encryption };
-    return await databaseOf(backup, () => Router.open(settings, environmentOf(complete)));
+    const safeguards = { encrypts: checked.encryption !== undefined, audit: checked.audit };
+    return await databaseOf(backup, async (isFirst) => {
+      const router = await Router.open(settings, environmentOf(complete));
+      return isFirst ? closedOnFailure(router, checkSafeguards(router, safeguards)) : router;
+    });
   } catch (error) {
     placeHere(error, open);
     throw error;
@@ -151,8 +156,12 @@ async function openEmbedded(
 async function obeyingAwaitedRestore(router: Router): Promise<Router> {
   const { dataDirectory } = router.settings;
   if (dataDirectory === undefined || !awaitsRestore(dataDirectory)) return router;
+  return closedOnFailure(router, backupApi().then((api) => api.obeyAwaitedRestore(router, dataDirectory)));
+}
+
+async function closedOnFailure(router: Router, step: Promise<void>): Promise<Router> {
   try {
-    await (await backupApi()).obeyAwaitedRestore(router, dataDirectory);
+    await step;
     return router;
   } catch (error) {
     await router.close();

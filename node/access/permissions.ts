@@ -111,9 +111,9 @@ export const permissions = {
       : `change the schema version of ${spaceInWords(message[2])}: that needs write of its plain keys and of its families`,
   [Tag.restoreSpaces]: admin('restore the cluster'),
 
-  // The answer to a flush has none of the status.
+  // The answers to these have none of the status.
   [Tag.status]: unless<MessageOf<typeof Tag.status>>(
-    (message) => typeof namesOf(message)['flush'] === 'number' || namesOf(message)['rights'] === true,
+    (message) => typeof namesOf(message)['flush'] === 'number' || namesOf(message)['rights'] === true || Array.isArray(namesOf(message)['safeguards']),
     seeStatus,
   ),
   [Tag.progressWanted]: seeStatus,

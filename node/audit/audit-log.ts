@@ -10,6 +10,7 @@ import {
   type ChainName,
 } from '../../client/formats/audit/format.ts';
 import { auditBytes, type AuditSettings } from '../../client/formats/audit/settings.ts';
+import { isCovered } from '../../client/formats/ledger/rows.ts';
 import type { LoginMode } from '../../client/wire/auth/access-record.ts';
 import type { Timer } from '../../client/wire/environment.ts';
 import type { AuditLogWanted } from '../../client/wire/messages/audit-log-messages.ts';
@@ -109,6 +110,10 @@ export class AuditLog {
       error: chains.find(({ error }) => error !== null)?.error?.message ?? null,
       tamperedFiles: chains.reduce((sum, { tamperedFiles }) => sum + tamperedFiles.size, 0),
     };
+  }
+
+  recordsWritesUnder(prefix: string): boolean {
+    return this.#options.settings?.writes.some((audited) => isCovered(audited, prefix)) === true;
   }
 
   /** Records an action that the node takes by itself. The action does not wait for the entry. */

@@ -1,4 +1,5 @@
 /** A node's status report, which `dtp status` shows and `--json` gives to programs. */
+import { auditPrefixesMax } from '../../client/formats/audit/settings.ts';
 import type { EncryptionStatus } from '../../client/formats/encryption/options.ts';
 import { presentRelease } from '../../client/wire/release.ts';
 import { ABORT, formatTxnId } from '../../client/wire/messages/transaction.ts';
@@ -41,7 +42,10 @@ export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
   readonly ledger: Ledger;
   readonly clients: Clients;
   readonly loginMonitor: LoginMonitor;
-  readonly auditLog: { readonly status: { readonly error: string | null; readonly tamperedFiles: number } | undefined };
+  readonly auditLog: {
+    readonly status: { readonly error: string | null; readonly tamperedFiles: number } | undefined;
+    recordsWritesUnder(prefix: string): boolean;
+  };
   readonly lastBackup: { readonly status: BackupStatus | undefined };
   readonly healingReport: { readonly actions: readonly HealingAction[] };
   readonly maintenance: { readonly status: readonly MaintenanceWindow[] };
@@ -104,6 +108,17 @@ export class Status {
       loading: loading.status,
       founded,
       ...(backup && { backup }),
+    };
+  }
+
+  /** Any user may ask this, so it names neither a key ID nor an audited prefix. */
+  ofSafeguards(prefixes: readonly unknown[]): Record<string, unknown> {
+    const { runtime, auditLog } = this.#options;
+    const isAudited = (prefix: unknown): boolean => typeof prefix === 'string' && auditLog.recordsWritesUnder(prefix);
+    return {
+      ...(runtime.encryption !== undefined && { encryption: {} }),
+      ...(auditLog.status !== undefined && { audit: {} }),
+      auditsWrites: prefixes.length <= auditPrefixesMax && prefixes.every(isAudited),
     };
   }
 
