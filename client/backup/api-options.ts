@@ -57,6 +57,7 @@ const series = {
   keepForMs: count,
   fullEvery: count,
   unencrypted: flagOf,
+  withoutAccess: flagOf,
   everyMs,
   continuous: flagOf,
 };

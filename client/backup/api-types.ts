@@ -55,6 +55,8 @@ export interface BackupOptions extends BackupStoreOptions {
   fullEvery?: number | undefined;
   /** Writes plain text, although the database is encrypted. */
   unencrypted?: boolean | undefined;
+  /** Leaves out users and roles. Otherwise a database that has any refuses a backup without the admin right. */
+  withoutAccess?: boolean | undefined;
 }
 
 export interface BackupScheduleOptions extends Omit<BackupOptions, 'since' | 'at'> {
@@ -141,7 +143,7 @@ export interface BackupInfo {
   readonly bytes: number;
   /** The content of this backup's own files. */
   readonly written: Readonly<Record<'values' | 'deletions' | 'files' | 'bytes', number>>;
-  /** Whether users and roles are included, which needs the admin right. */
+  /** Whether users and roles are included. `none`: the database had none. `not-allowed`: they were left out. */
   readonly access: 'included' | 'none' | 'not-allowed';
   /** In a listing of a continuous backup: every moment from `time` up to this one can be restored. */
   readonly restorableUntil?: string;

@@ -257,6 +257,10 @@ export class RawCluster {
     return (await this.status()).some(({ access }) => access !== undefined);
   }
 
+  async hasUsers(): Promise<boolean> {
+    return (await this.status()).some(({ access }) => access !== undefined && access.version > 0);
+  }
+
   async readAccess(): Promise<Uint8Array | 'none' | 'not-allowed'> {
     try {
       return (await new Access(this.#router).export(this.options)) ?? 'none';

@@ -11,7 +11,7 @@ export class BackupFault extends Error {
    */
   readonly kind: 'absent' | 'damaged' | 'refused';
   /** Tells the refusals apart that a program may want to handle. */
-  readonly reason: 'not-empty' | 'not-owner' | 'owner-running' | 'drill' | 'no-such-moment' | undefined;
+  readonly reason: 'not-empty' | 'not-owner' | 'owner-running' | 'drill' | 'no-such-moment' | 'access' | undefined;
   /** The message with the names of options in place of flags. */
   readonly forProgram: string;
 
@@ -34,6 +34,16 @@ export function unlessDamaged<T>(reading: Promise<T>): Promise<T | null> {
 
 export function damaged(what: string): BackupFault {
   return new BackupFault('damaged', `${what}. Fetch it from another copy of this backup, or use another backup.`);
+}
+
+export function accessRefusal(): BackupFault {
+  return new BackupFault(
+    'refused',
+    (option) =>
+      'the database has users and roles, and a backup needs the admin right to include them. ' +
+      `Log in as a user with the role admin, or pass ${option('withoutAccess')} to leave them out.`,
+    'access',
+  );
 }
 
 /** A directory, a bucket or a key can't be used. */

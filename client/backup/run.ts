@@ -15,7 +15,7 @@ import { stopOlderReleases } from './stream/files.ts';
 import { checkAfterOldStream, checkOwner, readStanding, type Standing } from './stream/ownership.ts';
 import { hasPruningGuard } from './stream/pruning-guard.ts';
 import { readRecords } from './stream/records.ts';
-import { notEmpty, takeBackup } from './take.ts';
+import { accessToStore, notEmpty, takeBackup } from './take.ts';
 import { Target, type HoldOptions } from './target.ts';
 
 export interface Job {
@@ -57,6 +57,7 @@ export async function checkKey({ options }: Target): Promise<void> {
 export async function checkRights(job: Job, cluster: RawCluster): Promise<void> {
   await cluster.during({ isBackup: true }, () => Promise.resolve());
   await checkEncryption(cluster, job);
+  await accessToStore(cluster, job.target.options);
 }
 
 export function withLock<T>(job: Job, work: (held: Job) => Promise<T>, options: HoldOptions = {}): Promise<T> {
@@ -86,6 +87,7 @@ async function backUpAlone(job: Job, { at, format, since: location }: RunOptions
       format,
       labels,
       recordsDraft: true,
+      withoutAccess: target.options.withoutAccess,
       onProgress,
       onNote,
     });
@@ -157,6 +159,7 @@ export function addToSeries(outer: Job, options: AddOptions & { run?: string }):
       const taken = await extendSeries(cluster, folder, {
         ...{ at, keep, keepForMs, fullEvery, format, isOwner, onProgress, onNote },
         labels: { run, storeMs: target.storeMs, settings: await readSettings(target.options.dataDirectory) },
+        withoutAccess: target.options.withoutAccess,
         recordsDraft: !folder.isRemote && run === undefined,
         mayBuildOn: (base) => mayBuildOn(job, base),
         beforePruning: async (backup) => {

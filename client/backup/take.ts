@@ -12,7 +12,7 @@ import { Backup, checkOrigin, isRowFile } from './backup.ts';
 import type { RawSnapshot, RawCluster } from './cluster.ts';
 import { copyKeys } from './restore/copy-keys.ts';
 import { hasBegunDraft, recordDraft } from './drafts.ts';
-import { BackupFault } from './fault.ts';
+import { accessRefusal, BackupFault } from './fault.ts';
 import { contentOf, inParallel, type Folder } from './folder.ts';
 import { checkBlockFiles } from './format2/block-files.ts';
 import { copyLeaves } from './format2/copy-leaves.ts';
@@ -40,6 +40,8 @@ export interface TakeOptions extends CopyOptions {
   /** Defaults to the base's format, or else to the newest that the cluster supports. */
   readonly format?: BackupFormat | undefined;
   readonly labels?: Pick<Manifest, 'run' | 'storeMs' | 'settings'>;
+  /** Leaves out the users and roles. */
+  readonly withoutAccess?: boolean | undefined;
   /** Lets only this database resume the backup, at the cost of a write. */
   readonly recordsDraft?: boolean;
   /** Receives notices for the operator that are not errors. */
@@ -131,6 +133,8 @@ async function resume(
       return startOver(folder, options, 'it may have been started by a copy of this database');
     if ((format ?? draft.format) !== draft.format)
       return startOver(folder, options, 'it was started in another format');
+    if (draft.access === (options.withoutAccess === true ? 'included' : 'not-allowed'))
+      return startOver(folder, options, `it was started ${draft.access === 'included' ? 'with' : 'without'} the users`);
     instant = await cluster.hold({ at: draft.instant, line: draft.line, isBackup: true });
     // Verify the existing files: the interruption may have damaged them.
     const place = { folder, id: draft.id };
@@ -165,7 +169,7 @@ async function begin(
       `cluster "${cluster.name}" is only partly restored. Let the restore finish first.`,
     );
   }
-  const access = (await cluster.mayHaveUsers()) ? await cluster.readAccess() : 'none';
+  const access = await accessToStore(cluster, options);
   const format = await formatFor(cluster, options);
   const id = cluster.newId();
   const draft: Manifest = {
@@ -190,6 +194,19 @@ async function begin(
   await writeManifest(folder, draft);
   if (typeof access !== 'string') await writeSealed({ folder, id: draft.id }, accessName, access);
   return draft;
+}
+
+/** The users and roles, or why the backup has none. Rejects if it would lack them unasked. */
+export async function accessToStore(
+  cluster: RawCluster,
+  { withoutAccess = false }: Pick<TakeOptions, 'withoutAccess'>,
+): Promise<Uint8Array | 'none' | 'not-allowed'> {
+  if (!(await cluster.mayHaveUsers())) return 'none';
+  const access = withoutAccess ? 'not-allowed' : await cluster.readAccess();
+  if (access !== 'not-allowed') return access;
+  if (!(await cluster.hasUsers())) return 'none';
+  if (withoutAccess) return access;
+  throw accessRefusal();
 }
 
 async function formatFor(cluster: RawCluster, { since, format }: TakeOptions): Promise<BackupFormat> {

@@ -31,6 +31,8 @@ export interface TargetOptions extends LocalOptions {
   readonly encryption: () => EncryptionSettings | undefined;
   /** New backups are in plain text, even if the database is encrypted. */
   readonly unencrypted?: boolean | undefined;
+  /** New backups leave out the users and roles. */
+  readonly withoutAccess?: boolean | undefined;
   /** Creates a temporary directory, which the caller removes. */
   readonly makeScratch: () => string;
   /** A simulation replaces these. */

@@ -45,7 +45,10 @@ it('an encrypted cluster with logins needs a key and rights, and its users are r
   });
   const db = await logIn(cluster, operator);
   await expect(db.backup(series, { keep: 2 })).rejects.toThrow('Pass the option encryption');
-  expect(await db.backup(series, options)).toMatchObject({ encrypted: true, access: 'not-allowed' });
+  for (const kind of [{}, { everyMs: 1_000 }, { continuous: true }])
+    await expect(db.backup(series, { ...options, ...kind })).rejects.toMatchObject({ details: { reason: 'access' } });
+  const withoutUsers = await db.backup(series, { ...options, withoutAccess: true });
+  expect(withoutUsers).toMatchObject({ encrypted: true, access: 'not-allowed' });
   await admin.backup(series, options);
   const [other, empty] = await start();
   await empty.restore(series, { encryption, access: true });

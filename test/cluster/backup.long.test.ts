@@ -214,7 +214,8 @@ it("--access restores users, and only an administrator's backup contains them", 
   const { token } = await db.access.addUser('keeper', { roles: ['keeper'] });
   await db.close();
   const asKeeper = (...words: string[]): Promise<Finished> => after(`export DTP_TOKEN='${token}'`, cluster, ...words);
-  expect(await asKeeper('backup', 'keys')).toMatchObject(done('Users and roles are not included'));
+  expect(await asKeeper('backup', 'keys')).toMatchObject(oneLine(5, '--without-access'));
+  expect(await asKeeper('backup', 'keys', '--without-access')).toMatchObject({ code: 0 });
   expect(await cluster.dtp('backup', 'all', ...asAdministrator)).toMatchObject(done('and the users'));
   await cluster.stop();
   rmSync(cluster.dataDirectory, { recursive: true });

@@ -216,6 +216,8 @@ export class Continuous {
   async #attempt(job: Job, cluster: RawCluster, monitor: Monitor): Promise<void> {
     const { target, onNote } = job;
     if (monitor.records?.isDrill === true) throw drillRefusal(target.path);
+    // Otherwise each attempt would leave a run without changes.
+    if (this.#last?.error instanceof BackupFault && this.#last.error.reason === 'access') await checkRights(job, cluster);
     if (!(this.#last?.error instanceof TargetBusy || this.#last?.error instanceof StillBlank))
       await checkOwner(cluster, await readStanding(cluster, target.folder()), this.#options.isStartUp);
     await target.hold((held) => this.#own({ ...job, target: held }, cluster, monitor), {

@@ -63,7 +63,7 @@ export class Stream {
       series: () => job.target.folder(),
       uptime: job.target.options.uptime,
       fence: job.target.lease?.fence,
-      onNote: job.onNote,
+      withoutAccess: job.target.options.withoutAccess,
     });
   }
 

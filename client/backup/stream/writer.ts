@@ -7,7 +7,7 @@ import assert from 'node:assert';
 import { ticksPerMs } from '../../wire/instants.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
-import { BackupFault, TargetFault } from '../fault.ts';
+import { accessRefusal, BackupFault, TargetFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import { levelOfGuardedBackups } from '../level.ts';
 import type { Row } from '../rows.ts';
@@ -30,7 +30,7 @@ export interface WriterOptions {
   /** Resolves if the writer still has the lock. */
   readonly fence?: (() => Promise<void>) | undefined;
   readonly uptime?: (() => Uptime) | undefined;
-  readonly onNote: (note: string) => void;
+  readonly withoutAccess?: boolean | undefined;
   readonly segmentBytes?: number;
   readonly chunkSegments?: number;
 }
@@ -191,6 +191,7 @@ export class StreamWriter {
   }
 
   async #changedUsers(): Promise<Row | null> {
+    if (this.#options.withoutAccess === true) return null;
     if (this.#usersVersion === undefined) this.#usersVersion = (await this.#cluster.mayHaveUsers()) ? 0 : null;
     if (this.#usersVersion === null) return null;
     try {
@@ -198,7 +199,8 @@ export class StreamWriter {
       return users.version > this.#usersVersion ? users : null;
     } catch (error) {
       if (!hasCode(error, 'not-allowed')) throw error;
-      this.#options.onNote('Changes of users and roles are not included: that requires the admin right.');
+      if (await this.#cluster.hasUsers()) throw accessRefusal();
+      // The next backup is refused if there are users by then.
       return (this.#usersVersion = null);
     }
   }

@@ -35,6 +35,7 @@ interface BackupOptions extends ConnectionOptions {
   readonly takeOver?: boolean;
   readonly fullEvery?: number;
   readonly unencrypted?: boolean;
+  readonly withoutAccess?: boolean;
   readonly verify?: boolean;
   readonly list?: boolean;
 }
@@ -54,7 +55,7 @@ Examples:
 export function registerBackup(program: Command, terminal: Terminal): void {
   const seriesOptions = ['every', 'continuous', 'keep', 'keepFor', 'fullEvery'];
   const modes = ['verify', 'list', 'retire'];
-  const writeOptions = [...seriesOptions, 'since', 'at', 'format', 'unencrypted'];
+  const writeOptions = [...seriesOptions, 'since', 'at', 'format', 'unencrypted', 'withoutAccess'];
   withBulkOptions(
     program
       .command('backup')
@@ -99,6 +100,7 @@ export function registerBackup(program: Command, terminal: Terminal): void {
       )
       .option('--format <number>', '1 for a backup that dtp 0.2.0 can read (default: the newest possible)', formatIn)
       .option('--unencrypted', 'write plain text, although the cluster is encrypted or a key is given')
+      .option('--without-access', 'leave out users and roles, which need the admin right')
       .addOption(
         new Option('--verify', 'read and verify a backup or a series; needs no cluster').conflicts(writeOptions),
       )
@@ -193,8 +195,6 @@ function formatIn(text: string): BackupFormat {
 function report({ backup, removed }: Taken, { json }: BackupOptions, terminal: Terminal): void {
   if (json === true) return terminal.out(JSON.stringify({ ...infoOf(backup), removed }));
   terminal.out(backupInWords(backup));
-  if (backup.manifest.access === 'not-allowed')
-    terminal.out('Users and roles are not included: that requires the admin right.');
   if (removed.length > 0) terminal.out(`removed: ${removed.join(', ')}`);
 }
 

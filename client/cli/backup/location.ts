@@ -9,6 +9,7 @@ import { makeScratch } from './files.ts';
 interface Options extends ConnectionOptions {
   readonly endpoint?: string;
   readonly unencrypted?: boolean;
+  readonly withoutAccess?: boolean;
 }
 
 export const endpointOption = (): Option =>
@@ -21,6 +22,7 @@ export function targetAt(location: string, options: Options, signal?: AbortSigna
     signal,
     encryption: () => encryptionFor(options),
     unencrypted: options.unencrypted,
+    withoutAccess: options.withoutAccess,
     lockDirectory,
     dataDirectory: options.readOnly === true ? undefined : options.data,
     makeScratch: () => makeScratch('dtp-sort-'),

@@ -88,7 +88,7 @@ async function restoreAccess(
   const { folder, manifest } = backup;
   const bytes = await backup.access();
   if (bytes === null) {
-    const why = manifest.access === 'not-allowed' ? 'it was taken without the admin right' : 'the cluster had none';
+    const why = manifest.access === 'not-allowed' ? 'it was taken without them' : 'the cluster had none';
     throw new BackupFault('refused', `${folder.path} has no users and roles: ${why}.`);
   }
   const { onlyUser: user, onlyRole: role, overwrite, deleteNew } = options;

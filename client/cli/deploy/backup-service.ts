@@ -26,6 +26,8 @@ export function backupService(deployment: Deployment): BackupService {
       '--continuous',
       '--keep-for',
       keepFor,
+      // The service cannot log in.
+      ...(authority === undefined || deployment.config.login === 'none' ? ['--without-access'] : []),
       '--json',
     ],
     variables: {
@@ -37,6 +39,6 @@ export function backupService(deployment: Deployment): BackupService {
   };
 }
 
-/** `dtp` is the command that runs as an administrator. Without that role, the backup would have no users. */
+/** `dtp` is the command that runs as an administrator. A backup needs that role to include the users. */
 export const backupSteps = ({ settings, config }: Deployment, dtp: string): string[] =>
   settings.backup && config.login !== 'none' ? [`${dtp} user add ${backupUser} --role admin --certificate`] : [];

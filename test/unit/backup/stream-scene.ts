@@ -12,6 +12,7 @@ export function jobFor(
   disk: Folder,
   signal?: AbortSignal,
   onNote: Job['onNote'] = () => {},
+  withoutAccess = false,
 ): Job {
   const lockDirectory = async () => ({ release: async () => {} });
   return {
@@ -20,6 +21,7 @@ export function jobFor(
       signal,
       timing: router.environment,
       lockDirectory,
+      withoutAccess,
       encryption: () => undefined,
     }),
     connect: (signal, work) => work(new RawCluster(router, { signal, timeoutMs: 60_000 }), () => {}),
@@ -29,14 +31,14 @@ export function jobFor(
 }
 
 /** Resolves when the present is restorable. `kill` stops without a flush. */
-export async function startStream(raw: RawCluster, series: Folder, options: Partial<ContinuousOptions> = {}) {
+export async function startStream(raw: RawCluster, series: Folder, { withoutAccess, ...options }: Partial<ContinuousOptions> & { withoutAccess?: boolean } = {}) {
   const ended = new AbortController();
   const messages: string[] = [];
   const say = (message: unknown): void => void messages.push(String(message));
   let onHealthy = (): void => {};
   const healthy = new Promise<void>((resolve) => (onHealthy = resolve));
   const hooks = { onAlert: say, onError: say, onBackup() {}, onHealthy: () => continuous.stream && onHealthy() };
-  const continuous = new Continuous(jobFor(raw, series, ended.signal, say), { ...hooks, ...options });
+  const continuous = new Continuous(jobFor(raw, series, ended.signal, say, withoutAccess), { ...hooks, ...options });
   const running = continuous.keep();
   await Promise.race([running, healthy]);
   const kill = (): Promise<void> => {

@@ -242,9 +242,40 @@ it('has the users of each moment, or says that it may not read them', () =>
       }
       await stop();
       for (const [at, record] of records) expect(await (await pickMoment(series, at)).access()).toEqual(record);
-      const narrow = await startStream(new RawCluster(routerOf(await cluster.connect({ user: 'job' }))), series);
+    },
+    { roles: { shop: { read: [[]] } }, users: { ann: ['shop'] } },
+  ));
+
+it('a stream is refused while it cannot include the users, unless it is to leave them out', () =>
+  inCluster(
+    async ({ db, cluster, sleep }) => {
+      const { series } = store();
+      const job = new RawCluster(routerOf(await cluster.connect({ user: 'job' })));
+      const rights = { read: [[]], operate: true };
+      const onError = (error: Error): never => {
+        throw error;
+      };
+      await db.set('a', 1);
+      await expect(startStream(job, series, { onError })).rejects.toThrow('--without-access');
+      expect(await series.names()).toEqual([]);
+
+      await db.access.setRole('backup', { ...rights, admin: true });
+      const whole = await startStream(job, series);
+      await db.access.setRole('backup', rights);
+      await sleep(5_000);
+      const { runs } = await Catalog.of(series);
+      await sleep(20_000);
+      expect([whole.messages.join(), (await Catalog.of(series)).runs]).toEqual([expect.stringContaining('admin right'), runs]);
+      await db.access.setRole('backup', { ...rights, admin: true });
+      await sleep(5_000);
+      await whole.stop();
+      expect(await (await pickMoment(series)).access()).toEqual(Buffer.from(await db.access.export()));
+
+      const other = store().series;
+      const narrow = await startStream(job, other, { withoutAccess: true, onError });
+      await db.access.setRole('shop', { read: [['a']] });
       await narrow.stop();
-      expect(narrow.messages).toEqual([expect.stringContaining('requires the admin right')]);
+      expect(await (await pickMoment(other)).access()).toBeNull();
     },
     { roles: { backup: { read: [[]], operate: true } }, users: { job: ['backup'] } },
   ));
