@@ -91,9 +91,9 @@ export interface OpenBackupOptions extends Partial<ContinuousBackupOptions> {
   waitMs?: number | undefined;
   /** Rejects with `backup-refused` instead of restoring the last state of a writer that did not stop cleanly. */
   requireCleanEnd?: boolean | undefined;
-  /** Restores without waiting for the owner, and never writes to the series. */
+  /** Restores without waiting for the owner, pauses the restored work, and never writes to the series. */
   drill?: boolean | undefined;
-  /** If `open` restores, it pauses all queues, schedules, sagas and workflows until `db.queues.resumeAll()`. */
+  /** Whether a restore pauses all queues, schedules, sagas and workflows until `db.queues.resumeAll()`; by default in a drill. */
   pauseWork?: boolean | undefined;
 }
 
@@ -115,7 +115,7 @@ export interface RestoreOptions extends BackupStoreOptions {
   run?: number | undefined;
   /** Marks the database as a rehearsal, which never becomes the owner of a series. */
   drill?: boolean | undefined;
-  /** Pauses all queues, schedules, sagas and workflows before any worker sees them, until `db.queues.resumeAll()`. */
+  /** Whether all queues, schedules, sagas and workflows pause until `db.queues.resumeAll()`; by default in a drill or at an earlier moment. */
   pauseWork?: boolean | undefined;
   /** Also restores users and roles. */
   access?: boolean | undefined;
@@ -154,7 +154,7 @@ export interface RestoreResult extends Pick<BackupInfo, 'backup' | 'cluster' | '
   readonly written: number;
   /** The keys that it skipped because they have expired. */
   readonly expired: number;
-  /** With `pauseWork`: the number of paused queues, sagas and workflows. */
+  /** If the work is paused: the number of paused queues, sagas and workflows. */
   readonly paused?: number;
   /** Set if the source did not end cleanly, or if only its own clock shows that this is the state at the time `at`. */
   readonly warning?: string;

@@ -3,6 +3,7 @@ import { prefixesKey } from '../formats/ledger/rows.ts';
 import { isSpaceRow, spaceIdOfRow, type SpaceRecords } from '../formats/space-record.ts';
 import { isDeepStrictEqual } from 'node:util';
 import type { Layout } from '../formats/blocks/leaves.ts';
+import { settingsKeyOf } from '../jobs/queue/rows/general-pause.ts';
 import { isInHoldRange } from '../wire/placement/hold-range.ts';
 import { BackupFault, damaged } from './fault.ts';
 import { contentOf, type Folder } from './folder.ts';
@@ -28,13 +29,14 @@ import { Sorter } from './restore/sorter.ts';
 export const isRowFile = (name: string): boolean => segmentPattern.test(name) || blockFilePattern.test(name);
 
 /** The kinds of rows that a restore treats specially. */
-export type Contents = Record<'hasLedger' | 'hasHolds', boolean> & { readonly spaceRecords: SpaceRecords };
+export type Contents = Record<'hasLedger' | 'hasHolds' | 'hasWork', boolean> & { readonly spaceRecords: SpaceRecords };
 
-export const noContents = (): Contents => ({ hasLedger: false, hasHolds: false, spaceRecords: new Map() });
+export const noContents = (): Contents => ({ hasLedger: false, hasHolds: false, hasWork: false, spaceRecords: new Map() });
 
 export function noteContents(contents: Contents, rows: readonly Row[]): void {
   contents.hasLedger ||= rows.some(({ key }) => key === prefixesKey);
   contents.hasHolds ||= rows.some(({ key }) => isInHoldRange(key));
+  contents.hasWork ||= rows.some(({ key }) => settingsKeyOf(key) !== undefined);
   for (const { key, value } of rows)
     if (value !== null && isSpaceRow(key)) contents.spaceRecords.set(spaceIdOfRow(key), Uint8Array.from(value));
 }

@@ -67,7 +67,7 @@ export class StartUp {
       job.connect(job.target.signal, async (cluster) => {
         const records = await restoreAtOpen(job, cluster, {
           isDrill: this.#options.drill === true,
-          pausesWork: this.#options.pauseWork === true,
+          pauseWork: this.#options.pauseWork,
           requireCleanEnd: this.#options.requireCleanEnd === true,
           untilMs: this.#untilMs,
           own,

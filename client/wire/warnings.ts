@@ -14,6 +14,7 @@ export const warningCodes = [
   'DTP_UNHANDLED_ERROR',
   'DTP_UNSTABLE_KEYS',
   'DTP_UNSTORAGE_BASE',
+  'DTP_WORK_PAUSED',
 ] as const;
 export type WarningCode = (typeof warningCodes)[number];
 

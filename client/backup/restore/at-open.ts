@@ -11,7 +11,7 @@ import { canDiscard, closeIfEmpty, discardLoad, loadStateOf, markOf } from '../l
 import { momentId, type OnProgress } from '../manifest.ts';
 import { unfinishedRestore } from './by-transactions.ts';
 import { afterFailure, finishRestore, giveUpRestore, restoreCluster } from './cluster.ts';
-import { pauseNote, requestPause } from './pause.ts';
+import { pauseNote, requestPause, warnOfPause } from './pause.ts';
 import { placeOf, planIfClosing, readPlan, type RestorePlan } from './plan.ts';
 import { checkRights, withLock, type Job } from '../run.ts';
 import { alone } from '../s3/restore-lock.ts';
@@ -25,7 +25,7 @@ import type { Target } from '../target.ts';
 
 export interface Opening {
   readonly isDrill: boolean;
-  readonly pausesWork: boolean;
+  readonly pauseWork: boolean | undefined;
   readonly requireCleanEnd: boolean;
   /** The end of the wait for the owner of the series. */
   readonly untilMs: number;
@@ -52,8 +52,8 @@ const beginningMs = 10_000;
 export async function restoreAtOpen(job: Job, cluster: RawCluster, opening: Opening): Promise<Records | undefined> {
   const state = await stateOf(job, cluster);
   if (state.stage === 'empty') await closeIfNew(cluster, state.records);
-  if (opening.pausesWork && (state.stage === 'empty' || state.stage === 'partial')) await requestPause(cluster);
-  if (opening.isDrill) await drill(job, cluster);
+  if (opening.pauseWork === true && (state.stage === 'empty' || state.stage === 'partial')) await requestPause(cluster);
+  if (opening.isDrill) await drill(job, cluster, opening);
   else if (state.stage === 'in-use') return state.records;
   else await fill(job, cluster, opening);
   return undefined;
@@ -62,7 +62,7 @@ export async function restoreAtOpen(job: Job, cluster: RawCluster, opening: Open
 /** Records in a new database what an `open` asked for before it existed. Resolves to whether it still awaits its first row. */
 export async function closeForOpen(
   cluster: RawCluster,
-  { isDrill, pausesWork }: Pick<Opening, 'isDrill' | 'pausesWork'>,
+  { isDrill, pausesWork }: Record<'isDrill' | 'pausesWork', boolean>,
 ): Promise<boolean> {
   try {
     await closeIfNew(cluster, await readRecords(cluster, ''));
@@ -126,7 +126,7 @@ async function closeIfOutdated(job: Job, cluster: RawCluster): Promise<void> {
 }
 
 /** A drill takes no lock in the store, to which it may have no right to write. */
-async function drill(job: Job, cluster: RawCluster): Promise<void> {
+async function drill(job: Job, cluster: RawCluster, { pauseWork }: Opening): Promise<void> {
   const { target } = job;
   for (;;) {
     const { stage, plan, records } = await stateOf(job, cluster);
@@ -142,7 +142,7 @@ async function drill(job: Job, cluster: RawCluster): Promise<void> {
     try {
       // A process that cannot reach the store must not keep the others waiting.
       await target.stored.names();
-      if (!(await alone(target.options, () => restore(job, true)))) await pause(target, pollMs);
+      if (!(await alone(target.options, () => restore(job, { isDrill: true, pauseWork, requireCleanEnd: false })))) await pause(target, pollMs);
       else if (before === undefined || !records.isKept) return;
     } catch (error) {
       // Without a directory there is no lock, and the process that loses a race is refused.
@@ -172,7 +172,7 @@ async function fill(job: Job, cluster: RawCluster, opening: Opening): Promise<vo
       continue;
     }
     // The unchanged application must not turn an interrupted drill into the owner.
-    if (plan?.isDrill === true) return drill(job, cluster);
+    if (plan?.isDrill === true) return drill(job, cluster, opening);
     try {
       await closeIfOutdated(job, cluster);
       return await withLock(job, restoreAndOwn, { lock: 'stream', waits: false });
@@ -207,7 +207,7 @@ async function restoreHeld(job: Job, cluster: RawCluster, opening: Opening): Pro
     return withLock(job, (held) => restoreHeld(held, cluster, opening), { waits: false });
   const { stage, plan } = await stateOf(job, cluster);
   if (stage === 'empty' && plan?.isDrill !== true && (await catalog.isEmpty())) return startEmpty(job, cluster);
-  while (!(await alone(target.options, () => restore(job, false, opening.requireCleanEnd))))
+  while (!(await alone(target.options, () => restore(job, opening))))
     await pause(target, pollMs);
 }
 
@@ -217,7 +217,7 @@ async function startEmpty(job: Job, cluster: RawCluster): Promise<void> {
   job.onNote(`${job.target.path} has no backup, so the database starts empty.`);
 }
 
-function restore(job: Job, asDrill: boolean, requireCleanEnd = false): Promise<void> {
+function restore(job: Job, { isDrill: asDrill, pauseWork, requireCleanEnd }: Pick<Opening, 'isDrill' | 'pauseWork' | 'requireCleanEnd'>): Promise<void> {
   const { target, onNote } = job;
   return job.connect(target.signal, async (cluster, onProgress) => {
     const { stage, plan, records } = await stateOf(job, cluster);
@@ -242,9 +242,11 @@ function restore(job: Job, asDrill: boolean, requireCleanEnd = false): Promise<v
         onNote,
         dataDirectory,
         drill: isDrill,
+        pauseWork,
       });
       onNote(`Restored ${keys} keys as of ${picked.manifest.time} from ${target.path}.`);
       if (paused !== undefined) onNote(pauseNote(paused));
+      if (paused !== undefined && paused > 0 && pauseWork !== true) warnOfPause(cluster.calls.router, paused);
       // The source of a drill is usually running.
       if (picked.warning !== undefined && !isDrill)
         cluster.calls.router.environment.warn?.(`open: ${picked.warning}`, 'DTP_RESTORE_UNCERTAIN');

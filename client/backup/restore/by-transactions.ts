@@ -66,7 +66,7 @@ export interface Restored {
   readonly expired: number;
   /** Keys skipped because they are not tuples; absent if there are none. */
   readonly malformed?: number;
-  /** With `pauseWork`: the number of paused queues, sagas and workflows. */
+  /** If the work is paused: the number of paused queues, sagas and workflows. */
   readonly paused?: number;
 }
 

@@ -27,7 +27,7 @@ export interface RestoreOptions extends Omit<TransactionsOptions, 'hasLedger' | 
   readonly access?: boolean | undefined;
   /** The cluster never becomes the owner of a series by itself. */
   readonly drill?: boolean | undefined;
-  /** Pauses all queues, sagas and workflows before the cluster opens. */
+  /** Pauses all queues, sagas and workflows before the cluster opens. By default, a drill and an earlier moment do. */
   readonly pauseWork?: boolean | undefined;
   /** Of an embedded database, which also gets its settings back. */
   readonly dataDirectory?: string | undefined;
@@ -94,7 +94,8 @@ export async function restoreCluster(
   const contents = backup.contents ?? (await backup.verify(options.onProgress));
   await checkLevelFor(cluster, contents.spaceRecords);
   if (options.pauseWork === true) await requestPause(cluster);
-  const pauseWork = options.pauseWork === true || (await isPauseRequested(cluster));
+  const isWanted = options.pauseWork ?? (contents.hasWork && (await repeatsWork(cluster, backup, options)));
+  const pauseWork = isWanted || (await isPauseRequested(cluster));
   const isLastState = await planLastState(cluster, backup);
   const source = { ...(isLastState && { isLastState }), ...(backup.isBefore060 && { hasUnsortedIds: true }) };
   const onLoaded = async (verified: Loaded): Promise<void> => {
@@ -114,6 +115,11 @@ export async function restoreCluster(
   // Done last, because it may close this session.
   if (access !== null) await cluster.writeAccess(access);
   return restored;
+}
+
+/** Whether another database does the restored work too, or has gone on with it. */
+async function repeatsWork(cluster: RawCluster, backup: Picked, { drill }: Purpose): Promise<boolean> {
+  return drill === true || (await readPlan(cluster))?.isDrill === true || (await backup.isEarlier?.()) === true;
 }
 
 /** The steps that need an open cluster. */
@@ -164,13 +170,13 @@ async function restoreRows(
     onProgress,
     blockBytes,
     hasLedger,
-    staysClosed: pauseWork ? backup.manifest.time : undefined,
+    staysClosed: pauseWork && closes ? backup.manifest.time : undefined,
     onLoaded,
   });
   if (typeof loaded === 'object') {
     const { malformed, ...counts } = loaded;
     await pauseIfAsked();
-    if (pauseWork) await setRestoreGate(cluster.calls, { restoring: undefined });
+    if (pauseWork && closes) await setRestoreGate(cluster.calls, { restoring: undefined });
     return { ...counts, ...(malformed > 0 && { malformed }), ...pause };
   }
   // A cluster with keys may hold this backup already, or a part of it.

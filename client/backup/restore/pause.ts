@@ -1,7 +1,8 @@
 /**
- * Pauses the restored queues, sagas and workflows while the cluster is still closed to their workers. The request is kept in a system
- * key, so that whoever continues an interrupted restore honours it.
+ * Pauses the restored queues, sagas and workflows while the cluster is still closed to their workers. An explicit request is kept in a
+ * system key, so that whoever continues an interrupted restore honours it.
  */
+import type { Router } from '../../connection/routing.ts';
 import { levelOfClosedRestores } from '../../formats/blocks/loading-mark.ts';
 import { featurePrefix } from '../../keys/feature-keys.ts';
 import {
@@ -26,6 +27,11 @@ const name = 'restore pause';
 
 export const pauseNote = (count: number): string =>
   `Paused queues, sagas and workflows: ${count}. To start them, run dtp queue resume --all, or call db.queues.resumeAll().`;
+
+/** A program that has not asked for the pause would otherwise wait for its jobs without a hint. */
+export function warnOfPause({ environment }: Router, count: number): void {
+  environment.warn?.(`The restore is a drill, or of an earlier moment. ${pauseNote(count)}`, 'DTP_WORK_PAUSED');
+}
 
 /** In key order. */
 export const workBounds: readonly Bounds[] = workFeatures.map(

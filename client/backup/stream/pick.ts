@@ -1,11 +1,12 @@
 /** Selects what a restore restores: a moment of the stream or, without one, a backup. */
 import { Backup, type Contents } from '../backup.ts';
-import { BackupFault, damaged, isDamage, type Wording } from '../fault.ts';
+import { BackupFault, damaged, isDamage, TargetFault, type Wording } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import { checkKnownLevel } from '../level.ts';
 import type { OnProgress } from '../manifest.ts';
 import { streamLease } from '../s3/lease.ts';
 import { nothingThatOld, pickBackup } from '../series.ts';
+import { namePattern } from '../series-names.ts';
 import type { Target } from '../target.ts';
 import { Catalog, type Point } from './catalog.ts';
 import { Readings } from './clock-steps.ts';
@@ -40,6 +41,8 @@ export interface Picked extends Backup {
   warning?: string | undefined;
   /** The database was closed in this state, so none of its work has gone further. */
   isLastState?: boolean;
+  /** Whether its source has a later state too, in which its work may have gone further or been cancelled. */
+  isEarlier?: () => Promise<boolean>;
 }
 
 const confirmationAdvice =
@@ -71,7 +74,8 @@ async function pickFrom(catalog: Catalog, at: At | undefined, options: PickOptio
     const backup = await pickBackup(series, at);
     if (needsConfirmation)
       throw unconfirmedTime('A single backup has no second clock to confirm its time.', backup.manifest.instant);
-    return checked(backup, options);
+    const isEarlier = async (): Promise<boolean> => backup.folder.path !== series.path || isEarlierInSeries(backup);
+    return checked(Object.assign(backup, { isEarlier }), options);
   }
   const uptime = options.target?.options.uptime?.();
   let located = await locate(catalog, at, options.run, uptime);
@@ -92,7 +96,9 @@ async function pickFrom(catalog: Catalog, at: At | undefined, options: PickOptio
   if (located !== null && built instanceof Backup) {
     const warnings = [ending, doubt && `${doubt} ${confirmationAdvice}`];
     const isLastState = await isLastStateOf(catalog, located);
-    return Object.assign(built, { isLastState, warning: warnings.filter(Boolean).join(' ') || undefined });
+    const { branch, at: version } = located.cut;
+    const isEarlier = async (): Promise<boolean> => (at ?? options.run) !== undefined && goesOnAfter(catalog, [branch], version);
+    return Object.assign(built, { isLastState, isEarlier, warning: warnings.filter(Boolean).join(' ') || undefined });
   }
   throw await refusal(catalog, at, built as BackupFault | null);
 }
@@ -151,6 +157,25 @@ async function isLastStateOf(catalog: Catalog, { cut }: Located): Promise<boolea
   if (head?.id !== cut.branch) return false;
   const { isClosed, changed } = await catalog.tail(head);
   return isClosed && cut.at >= changed && !(await hasMissingStandby(catalog, head.id));
+}
+
+/** `ids` are the names that the branch of this version may have. */
+async function goesOnAfter(catalog: Catalog, ids: readonly (string | undefined)[], version: number): Promise<boolean> {
+  const head = await catalog.head();
+  return head !== null && (!ids.includes(head.id) || version < (await catalog.tail(head)).changed);
+}
+
+/** For a backup that was named by its own folder. If the series around it cannot be read, it may have gone on. */
+async function isEarlierInSeries({ folder, manifest }: Backup): Promise<boolean> {
+  const series = folder.folder('..');
+  const name = series.pathTo(folder);
+  if (!namePattern.test(name)) return false;
+  try {
+    return await goesOnAfter(await Catalog.of(series), [manifest.run, `${name}/${manifest.id}`], manifest.instant);
+  } catch (error) {
+    if (error instanceof BackupFault || (error instanceof TargetFault && error.ending !== 'output')) return true;
+    throw error;
+  }
 }
 
 function uncleanEnd(warning: string): BackupFault {

@@ -29,11 +29,12 @@ const help = `
 The cluster must be running and empty. Its name, nodes and partition count may differ from the original's.
 Do not let applications use it until the restore has finished.
 The backup is verified first, and the cluster is compared with it at the end. Run the same command again to resume.
+A drill, or a restore of an earlier moment, pauses the restored work until dtp queue resume --all.
 
 Examples:
   dtp restore-cluster backups/monday
   dtp restore-cluster backups/hourly --at 2025-01-31T03:30Z
-  dtp restore-cluster backups/hourly --drill --pause-work --data staging`;
+  dtp restore-cluster backups/hourly --drill --data staging`;
 
 export function registerRestoreCluster(program: Command, terminal: Terminal): void {
   withBulkOptions(
@@ -47,7 +48,8 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       .option('--require-clean-end', 'refuse the last state of a writer that did not stop cleanly')
       .addOption(runOption())
       .option('--drill', 'mark the database as a rehearsal, which never becomes the owner of a series')
-      .option('--pause-work', 'pause all queues, schedules, sagas and workflows before any worker sees them')
+      .option('--pause-work', 'pause all queues, schedules, sagas and workflows, also of the newest state')
+      .option('--no-pause-work', 'let them run, also in a drill or at an earlier moment')
       .option('--access', 'also restore users and roles, replacing the existing ones')
       .addOption(endpointOption())
       .addHelpText('after', help),
@@ -105,10 +107,6 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
     if (expired > 0) terminal.out(`Skipped because they have expired: ${counted(expired, 'key')}.`);
     if (malformed > 0) terminal.out(`Skipped because they are not valid tuples: ${counted(malformed, 'key')}.`);
     if (restored.paused !== undefined) terminal.out(pauseNote(restored.paused));
-    else if (drill === true)
-      terminal.note(
-        'Workers on this copy will run any pending jobs. To prevent that, run dtp queue pause --all first.',
-      );
     if (access) terminal.out('Users and roles were restored from the backup.');
     else if (backup.manifest.access === 'included')
       terminal.out(

@@ -1,7 +1,11 @@
 /** `dtp restore`: a node that does not run gets the data of a recovery point. */
+import path from 'node:path';
 import type { Command } from 'commander';
+import { pauseNote } from '../../backup/restore/pause.ts';
 import { addressesIn } from '../../config/find.ts';
+import { readViewNote } from '../../config/view-note.ts';
 import { limits, type Work } from '../../index.ts';
+import { embeddedNodeId } from '../../wire/embedded.ts';
 import { configDefault, withDatabase } from '../connection.ts';
 import { chosenNode, embeddedOption } from './node-choice.ts';
 import { shellCode, spawnNode } from './node-process.ts';
@@ -40,6 +44,9 @@ Exit codes:
 const misplaced = (source: string): string =>
   `dtp restore takes no argument: it restores one node from the recovery point in --from. To restore a backup, run: dtp restore-cluster ${source}`;
 
+/** A directory that has grown into a cluster gets its later writes back from the other members. */
+const isAlone = (data: string): boolean => (readViewNote(path.join(data, embeddedNodeId))?.view.members.length ?? 1) === 1;
+
 export function registerRestore(program: Command, terminal: Terminal, finish: (code: number) => void): void {
   program
     .command('restore')
@@ -54,14 +61,15 @@ export function registerRestore(program: Command, terminal: Terminal, finish: (c
     .option('--data-directory <directory>', 'the nodes’ data directory (overrides the configuration)')
     .option('--join <urls>', 'a running member, if neither a configuration nor the node’s directory lists one', addressesIn)
     .option('--accept-loss', 'with one replica of each key: accept the loss of later writes')
-    .option('--pause-work', 'with --data: then pause all queues, schedules, sagas and workflows')
+    .option('--pause-work', 'with --data: then pause all queues, schedules, sagas and workflows (default if writes are lost)')
+    .option('--no-pause-work', 'let them run')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', help)
-    .action(async ({ node, from, join, acceptLoss = false, pauseWork = false, json, ...where }: RestoreOptions, command: Command) => {
+    .action(async ({ node, from, join, acceptLoss = false, pauseWork, json, ...where }: RestoreOptions, command: Command) => {
       if (command.args.length > 0) command.error(`error: ${misplaced(command.args.join(' '))}`);
       if (from === undefined) command.error("error: required option '--from <point>' not specified");
       const { data } = where;
-      if (pauseWork && data === undefined) command.error('error: --pause-work needs --data; in a cluster, run dtp queue pause --all');
+      if (pauseWork === true && data === undefined) command.error('error: --pause-work needs --data; in a cluster, run dtp queue pause --all');
       const chosen = chosenNode({ ...where, id: node }, () => command.error("error: required option '--node <id>' not specified"));
       const options = { ...chosen, join, json, restore: { from, acceptLoss } };
       const code = shellCode(await withProgress(terminal, { json }, (show) => {
@@ -70,8 +78,8 @@ export function registerRestore(program: Command, terminal: Terminal, finish: (c
         return ended;
       }));
       finish(code);
-      if (!pauseWork || data === undefined || code !== 0) return;
+      if (data === undefined || code !== 0 || !(pauseWork ?? isAlone(data))) return;
       const paused = await withDatabase({ data, timeout: limits.deadlineMsMax }, (db) => db.queues.pauseAll());
-      terminal.note(json === true ? JSON.stringify({ paused }) : `Queues, sagas and workflows paused: ${paused}`);
+      if (paused > 0 || pauseWork === true) terminal.note(json === true ? JSON.stringify({ paused }) : pauseNote(paused));
     });
 }

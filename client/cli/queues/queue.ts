@@ -22,7 +22,7 @@ Examples:
   dtp queue cancel mails 0abc
   dtp queue limit mails --jobs 5 --per-ms 1000
   dtp queue pause mails
-  dtp queue resume --all        after a restore with --pause-work`;
+  dtp queue resume --all        after a drill, or a restore of an earlier moment`;
 
 function statusLines(queues: readonly QueueStatus[], terminal: Terminal): string[] {
   if (queues.length === 0) return ['There are no queues.'];
@@ -142,7 +142,7 @@ export function registerQueue(program: Command, terminal: Terminal, finish: (cod
       'start no more jobs; producers can still enqueue',
       'pause all queues, schedules, sagas and workflows',
     ],
-    ['resume', 'active', 'start jobs again', 'undo pause --all, or the --pause-work of a restore'],
+    ['resume', 'active', 'start jobs again', 'undo pause --all, or the pause of a restore'],
   ] as const;
   for (const [action, state, description, ofAll] of switches) {
     command(`${action} [queue]`, description)

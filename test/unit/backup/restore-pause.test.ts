@@ -1,10 +1,10 @@
-/** A restore with `pauseWork`: no worker gets a restored job until the pause is ended. */
-import { expect, it, vi } from 'vitest';
+/** A restore that pauses the work: no worker gets a restored job until the pause is ended. */
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { RawCluster } from '../../../client/backup/cluster.ts';
 import { isPauseRequested } from '../../../client/backup/restore/pause.ts';
 import { closeForRestore, restoreCluster } from '../../../client/backup/restore/cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
-import { queue, saga, workflow } from '../../../client/index.ts';
+import { listBackups, queue, saga, workflow } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { runDtp } from '../../cluster/harness.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
@@ -41,6 +41,12 @@ function backupWithWork({ trip, signup }) {
   });
 }
 
+function caughtWarnings() {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  return () => warn.mock.calls.filter((call: unknown[]) => call[2] === 'DTP_WORK_PAUSED').map(([text]) => text);
+}
+
 /** Aborts the restore at its nth request. */
 function interruptedAt(db, n) {
   const abort = new AbortController();
@@ -69,7 +75,7 @@ it.each([
       if (nodes > 1) cluster.crash('n3');
       await closeForRestore(raw, {});
       const workers = app.start(await cluster.connect());
-      expect(await restoreCluster(raw, backup, { pauseWork: true })).toMatchObject({ paused: 5 });
+      expect(await restoreCluster(raw, backup, { drill: true })).toMatchObject({ paused: 5 });
       await sleep(5_000);
       expect([app.ran, (await db.queues.status(digests)).depth, await isPauseRequested(raw)]).toEqual([[], 0, false]);
       expect(await db.queues.resumeAll()).toBe(4);
@@ -81,12 +87,12 @@ it.each([
   );
 });
 
-it('a restore that is interrupted on its way is continued with the pause, also without the option', async () => {
+it.each([{ pauseWork: true }, { drill: true }])('an interrupted restore with %o is continued with the pause, also without the option', async (purpose) => {
   const backup = await backupWithWork(application());
   let isOver = false;
   for (let n = 1; !isOver; n += 4)
     await inCluster(async ({ db, raw, cluster }) => {
-      await closeForRestore(raw, { pauseWork: true });
+      await closeForRestore(raw, purpose);
       const interrupted = interruptedAt(await cluster.connect(), n);
       isOver = await restoreCluster(interrupted, backup).then(
         () => true,
@@ -114,12 +120,14 @@ it('open, restore-cluster, restore-keys and restore pause the work that they bri
   const waiting = { paused: true, depth: 1 };
 
   const onNote = vi.fn();
+  const warnings = caughtWarnings();
   const drill = await opened(':memory:', {
-    backup: { target: file('series'), drill: true, pauseWork: true, onNote, ...quiet },
+    backup: { target: file('series'), drill: true, onNote, ...quiet },
   });
   expect([await state(drill), onNote.mock.calls.join()]).toEqual([waiting, expect.stringContaining('resumeAll')]);
+  expect(warnings()).toHaveLength(1);
 
-  const restored = await runInProcess(['restore-cluster', file('series'), '--pause-work', '--data', file('copy')]);
+  const restored = await runInProcess(['restore-cluster', file('series'), '--drill', '--data', file('copy')]);
   expect([await state(await opened(file('copy'))), restored.stdout]).toEqual([
     waiting,
     expect.stringContaining('--all'),
@@ -128,12 +136,53 @@ it('open, restore-cluster, restore-keys and restore pause the work that they bri
   const handler = vi.fn();
   const worker = db.work(mails, handler);
   await worker.idle();
-  await dtp('restore-keys', file('series'), '--prefix', '[]', '--overwrite', '--delete-new', '--pause-work');
+  await dtp('restore-keys', file('series'), '--prefix', '[]', '--overwrite', '--delete-new');
   expect([await state(db), handler.mock.calls.length]).toEqual([waiting, 1]);
   await worker.stop();
   expect((await dtp('queue', 'resume', '--all')).stdout).toBe('Queues, sagas and workflows resumed: 1\n');
 
   await db.close();
-  await runDtp(['restore', '--data', directory, '--from', 'point', '--accept-loss', '--pause-work'], file(''));
+  await runDtp(['restore', '--data', directory, '--from', 'point', '--accept-loss'], file(''));
   expect(await state(await opened(directory))).toEqual(waiting);
+});
+
+it('an earlier moment is paused however it is chosen, and the newest state is not', async () => {
+  const { db, file } = await project();
+  const warnings = caughtWarnings();
+  const isPaused = async (source: string, options = {}): Promise<boolean> => {
+    const copy = await opened(':memory:');
+    const before = warnings().length;
+    const { paused = 0 } = await copy.restore(source, options);
+    expect(warnings().slice(before)).toEqual(paused > 0 && !('pauseWork' in options) ? [expect.stringContaining('resume --all')] : []);
+    const status = await copy.queues.status(mails);
+    await copy.close();
+    return status.paused;
+  };
+  await db.enqueue(mails, 0);
+  const stream = await db.backup(file('stream'), { continuous: true });
+  const monday = await db.backup(file('monday'));
+  const first = await db.backup(file('hourly'), { keep: 2 });
+  const { version: earlier } = await db.set('a', 1);
+  const { version: newest } = await db.set('a', 2);
+  await db.backup(file('tuesday'), { since: file('monday') });
+  const second = await db.backup(file('hourly'), { keep: 2 });
+  await stream.stop();
+  const [base] = await listBackups(file('stream'));
+
+  expect(await isPaused(file('stream'), { at: earlier })).toBe(true);
+  expect(await isPaused(base.backup)).toBe(true);
+  expect(await isPaused(file('hourly'), { at: earlier })).toBe(true);
+  expect(await isPaused(first.backup)).toBe(true);
+  expect(await isPaused(file('tuesday'), { at: monday.instant })).toBe(true);
+  expect(await isPaused(file('stream'), { pauseWork: true })).toBe(true);
+
+  for (const source of [file('stream'), file('hourly'), second.backup, file('tuesday')])
+    expect(await isPaused(source), source).toBe(false);
+  expect(await isPaused(file('stream'), { at: newest })).toBe(false);
+  expect(await isPaused(file('stream'), { at: earlier, drill: true, pauseWork: false })).toBe(false);
+
+  const deployed = await opened(':memory:', { backup: { target: file('stream') } });
+  expect((await deployed.queues.status(mails)).paused).toBe(false);
+  await deployed.set('a', 3).then(() => deployed.close());
+  expect(await isPaused(file('stream'), { run: 1 })).toBe(true);
 });

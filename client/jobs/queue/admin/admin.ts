@@ -153,7 +153,7 @@ export class Queues {
     return this.#changeAll(withGeneralPause, options);
   }
 
-  /** Undoes `pauseAll`, or the `pauseWork` of a restore. What was paused before stays paused. Resolves to the number that run again. */
+  /** Undoes `pauseAll`, or the pause of a restore. What was paused before stays paused. Resolves to the number that run again. */
   resumeAll(options?: TransactionOptions): Promise<number> {
     const resume: Change = (settings) =>
       isInGeneralPause(settings) ? withOwnPause(settings, settings?.generalPause?.wasPaused === true) : undefined;
