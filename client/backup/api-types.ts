@@ -77,7 +77,7 @@ export interface ContinuousBackupOptions extends Partial<BackupScheduleOptions> 
   intervalMs?: number | undefined;
   /** A larger lag raises the alert; by default `intervalMs` plus 600. */
   lagMsMax?: number | undefined;
-  /** Whether `stop` and `db.close` reject if the last changes could not be stored; by default only with `open`. */
+  /** Whether `stop` and `db.close` reject if the last changes could not be stored; by default true. */
   rejectOnClose?: boolean | undefined;
   /** How long `stop` and `db.close` may go on uploading, as long as they make progress; by default 120,000. */
   closeTimeoutMs?: number | undefined;

@@ -31,7 +31,12 @@ export const isRowFile = (name: string): boolean => segmentPattern.test(name) ||
 /** The kinds of rows that a restore treats specially. */
 export type Contents = Record<'hasLedger' | 'hasHolds' | 'hasWork', boolean> & { readonly spaceRecords: SpaceRecords };
 
-export const noContents = (): Contents => ({ hasLedger: false, hasHolds: false, hasWork: false, spaceRecords: new Map() });
+export const noContents = (): Contents => ({
+  hasLedger: false,
+  hasHolds: false,
+  hasWork: false,
+  spaceRecords: new Map(),
+});
 
 export function noteContents(contents: Contents, rows: readonly Row[]): void {
   contents.hasLedger ||= rows.some(({ key }) => key === prefixesKey);

@@ -48,8 +48,6 @@ export class Router {
   lockout: string | null = null;
   /** Set while `close` stores the last changes in a backup. Commits are neither begun nor acknowledged, and end with the handle. */
   holdsCommits = false;
-  /** Gets the version of each acknowledged write. */
-  onWritten: (() => void) | undefined;
   /** From the latest page of a list or watch; null unless versions are ahead of the nodes' clocks. */
   versionLead: VersionLead | null = null;
   /** What was learned before this count last rose may be of a cluster that has since been restored to an earlier time. */

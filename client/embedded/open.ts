@@ -1,7 +1,7 @@
 /** `open`: one call for a database in a directory, in memory, or in a cluster. */
 import { checkSafeguards } from '../admin/safeguards.ts';
 import type { OpenBackupOptions } from '../backup/api-types.ts';
-import { backupApi, openWithBackup, watchWrites } from '../backup/calls.ts';
+import { backupApi, openWithBackup } from '../backup/calls.ts';
 import { encryptionOption } from '../config/key-source.ts';
 import { environmentOf, withNodes } from '../connection/connect-defaults.ts';
 import { Router } from '../connection/routing.ts';
@@ -130,7 +130,7 @@ async function openEmbedded(
   const clone = isMemory ? (): Promise<Database> => openEmbedded(where, options, { copy: embedded.copies }) : undefined;
   const dataDirectory = isMemory || settings.readOnly ? undefined : where.location;
   try {
-    const db = await databaseOf(backup, (isFirst) =>
+    return await databaseOf(backup, (isFirst) =>
       Router.open(
         {
           ...settings,
@@ -142,8 +142,6 @@ async function openEmbedded(
         dialingThrough(embedded, environment),
       ).then(obeyingAwaitedRestore),
     );
-    if (backup !== undefined) embedded.protect?.();
-    return db;
   } catch (error) {
     await embedded.detach();
     const hasLogin = (complete.token ?? complete.user) !== undefined;
@@ -156,7 +154,10 @@ async function openEmbedded(
 async function obeyingAwaitedRestore(router: Router): Promise<Router> {
   const { dataDirectory } = router.settings;
   if (dataDirectory === undefined || !awaitsRestore(dataDirectory)) return router;
-  return closedOnFailure(router, backupApi().then((api) => api.obeyAwaitedRestore(router, dataDirectory)));
+  return closedOnFailure(
+    router,
+    backupApi().then((api) => api.obeyAwaitedRestore(router, dataDirectory)),
+  );
 }
 
 async function closedOnFailure(router: Router, step: Promise<void>): Promise<Router> {
@@ -173,9 +174,7 @@ async function databaseOf(
   backup: OpenBackupOptions | undefined,
   openRouter: (isFirst: boolean) => Promise<Router>,
 ): Promise<Database> {
-  return new Database(
-    await (backup === undefined ? openRouter(true).then(watchWrites) : openWithBackup(backup, openRouter)),
-  );
+  return new Database(await (backup === undefined ? openRouter(true) : openWithBackup(backup, openRouter)));
 }
 
 /** For a second router, whose end leaves the node running. */

@@ -281,7 +281,6 @@ export class Commit implements Exchange {
         const { version, isLast } = fieldsOf(answer);
         if (this.#stage === 'sent' && (peer.session?.peer.level ?? 0) >= levelOfRecordedMarks) this.isRecorded = namesOf(answer)['recorded'] === true;
         if (!this.#router.writeQueues.isEmpty) this.#tellQueues(version, isLast);
-        if (!this.#onlyReads) this.#router.onWritten?.();
         return this.#committer.committed(version, isLast, resultsIn(answer));
       }
       case Tag.aborted: {

@@ -113,7 +113,10 @@ export const permissions = {
 
   // The answers to these have none of the status.
   [Tag.status]: unless<MessageOf<typeof Tag.status>>(
-    (message) => typeof namesOf(message)['flush'] === 'number' || namesOf(message)['rights'] === true || Array.isArray(namesOf(message)['safeguards']),
+    (message) =>
+      typeof namesOf(message)['flush'] === 'number' ||
+      namesOf(message)['rights'] === true ||
+      Array.isArray(namesOf(message)['safeguards']),
     seeStatus,
   ),
   [Tag.progressWanted]: seeStatus,

@@ -1,6 +1,7 @@
 /**
  * Keeps a database from acknowledging writes that no restore will have, because another machine has taken its backup
- * series over (docs/how-features-work.md). The node does this, so that it holds for every process.
+ * series over, or because no process runs the backup of its directory (docs/how-features-work.md). The node does this, so
+ * that it holds for every process.
  */
 import type { Clock } from '../../client/wire/environment.ts';
 import { refusalIn } from '../../client/wire/messages/backup/backup-records.ts';
@@ -13,7 +14,13 @@ import type { Topology } from '../membership/topology.ts';
 
 export interface WriteFenceOptions {
   readonly machineClock: Clock;
-  readonly topology: Pick<Topology, 'partitionOf'>;
+  readonly topology: Pick<Topology, 'partitionOf' | 'view'>;
+}
+
+interface Writer {
+  /** Whether it has opened a directory whose continuous backup is not running. */
+  readonly missesBackup?: boolean;
+  send(message: Message): void;
 }
 
 interface Deadline {
@@ -36,11 +43,15 @@ const asking =
 const contested =
   'another database has taken the lock of this one’s backup series. Writes go on once a process with the option backup gets it back. ' +
   'If that backup has ended for good, run dtp backup --retire --data with this directory';
+const notRunning =
+  'This directory has a continuous backup, which no process is running, so it takes no writes. Pass the option backup to open, or ' +
+  '--backup to a command. If that backup has ended for good, run dtp backup --retire --data with this directory.';
 /**
  * Without `setAccess`, because an administrator must be able to remove a backup user who stops the writes wrongly. Only the
  * acknowledgement of such a change is withheld.
  */
 const otherWrites: ReadonlySet<Tag> = new Set([Tag.ledgerAdd, Tag.ledgerRedact, Tag.setSpace]);
+const storedWrites: ReadonlySet<Tag> = new Set([Tag.commit, ...otherWrites, Tag.setAccess, Tag.setLoadMark]);
 
 export class WriteFence {
   readonly #options: WriteFenceOptions;
@@ -88,7 +99,11 @@ export class WriteFence {
   }
 
   /** Clients repeat a write that is `unavailable` until its deadline. */
-  refusalOf(message: Message): Message | null {
+  refusalOf(message: Message, client: Writer): Message | null {
+    if (storedWrites.has(message[0]) && this.#missesBackup(client) && !this.#onlyReads(message))
+      return addNames<Message>([Tag.failed, message[1] as number, 'backup-refused', notRunning], {
+        reason: 'not-running',
+      });
     if (this.#refusal === undefined && !this.#contest && this.#deadlines.size === 0) return null;
     if (message[0] !== Tag.commit && !otherWrites.has(message[0])) return null;
     if ((this.#refusal === undefined && !this.#isUnconfirmed) || this.#onlyReads(message)) return null;
@@ -98,12 +113,17 @@ export class WriteFence {
   }
 
   /** Whether a response must not be sent now. If so, it or its replacement goes to `client` later. */
-  withholds(response: Message, client: { send(message: Message): void }): boolean {
+  withholds(response: Message, client: Writer): boolean {
     // A transaction that only reads has the version 0.
     if (response[0] !== Tag.committed || response[2] === 0) return false;
     if (this.#refusal !== undefined)
       client.send(
         addNames<Message>([Tag.failed, response[1], 'outcome-unknown', this.#refusal], { reason: 'not-owner' }),
+      );
+    // The backup has stopped during the commit. The client asks again until its deadline, so another backup can still confirm it.
+    else if (this.#missesBackup(client))
+      client.send(
+        addNames<Message>([Tag.failed, response[1], 'outcome-unknown', notRunning], { reason: 'not-running' }),
       );
     else if (this.#isUnconfirmed) this.#held.push(() => client.send(response));
     else return false;
@@ -120,6 +140,11 @@ export class WriteFence {
       if ((deadline.unheardMs += runningMs) > unheardMsMax) this.#deadlines.delete(name);
     }
     this.#release();
+  }
+
+  /** A directory that has grown into a cluster may have its backup on another machine. */
+  #missesBackup(client: Writer): boolean {
+    return client.missesBackup === true && this.#options.topology.view.members.length === 1;
   }
 
   get #isUnconfirmed(): boolean {

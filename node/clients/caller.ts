@@ -53,6 +53,8 @@ export interface CallerOptions {
   readonly level?: number;
   /** It may delay or replace the acknowledgement of a commit. */
   readonly writeFence?: { withholds(response: Message, caller: Caller): boolean };
+  /** See `Runtime.watchBackup`. */
+  readonly missesBackup?: (() => boolean) | undefined;
   readonly meter?: RequestMeter;
   readonly traced?: TracedCommits;
   readonly mayRead?: (key: string) => boolean;
@@ -91,6 +93,10 @@ export class Caller {
 
   mayRead(key: string): boolean {
     return this.#options.mayRead?.(key) ?? true;
+  }
+
+  get missesBackup(): boolean {
+    return this.#options.missesBackup?.() === true;
   }
 
   get level(): number {

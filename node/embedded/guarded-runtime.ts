@@ -30,6 +30,7 @@ export class GuardedRuntime implements Runtime {
   readonly #environment = realEnvironment();
   /** It can be replaced until the node is created. */
   clock = this.#environment.clock;
+  watchBackup: Runtime['watchBackup'];
   readonly processUsage = processUsage;
   readonly disk: GuardedDisk;
   readonly log: Log;

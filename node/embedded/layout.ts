@@ -17,7 +17,7 @@ import { explain, failure, restoreAdvice } from './failures.ts';
 import { newIdentity, type Identity } from './settings.ts';
 import { freeBytesAt } from './table-room.ts';
 
-const identityFile = 'embedded.json';
+export const identityFile = 'embedded.json';
 /** Present until a node has started in the directory. Without it, a missing table is a loss. */
 const unusedFile = 'unused';
 /** The default of a cluster, because the number cannot change when the database grows into one. */

@@ -4,7 +4,7 @@ import { runLater } from '../../client/wire/real-clock.ts';
 import { localChannel, type Channel } from '../../client/wire/transport/channel.ts';
 import { isWithinSlice, runSoon } from './run-soon.ts';
 
-const channel: Channel = { ...localChannel, needsNoHeartbeats: true };
+const channel: Channel = { ...localChannel, needsNoHeartbeats: true, isEmbedded: true };
 
 /** Used in place of `queueMicrotask`, which fake timers replace. */
 const resolved = Promise.resolve();

@@ -40,7 +40,7 @@ export async function listenInDirectory(directory: string, handlers: SocketHandl
       silent.delete(socket);
       if (request === requests.session) {
         socket.write(Buffer.of(holder));
-        return onConnection(new SocketConnection(socket, { ...channelTo(holder), isTls }));
+        return onConnection(new SocketConnection(socket, { ...channelTo(holder), isTls, isEmbedded: true }));
       }
       socket.destroy();
       if (request === requests.handover) onHandover?.();

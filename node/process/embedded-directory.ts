@@ -14,6 +14,7 @@ import {
   prepareDirectory,
   readIdentity,
 } from '../embedded/layout.ts';
+import { backupWatchOf } from '../embedded/protection.ts';
 import { configFor, type Identity } from '../embedded/settings.ts';
 import { listenInDirectory } from '../embedded/socket.ts';
 import type { Guard } from '../runtime/port/guarded-port.ts';
@@ -83,6 +84,7 @@ export function withDirectorySocket(runtime: Runtime, directory: string, guard: 
     runtime.log.warn({ error: message }, 'the socket for local applications failed');
   return {
     ...runtime,
+    watchBackup: backupWatchOf(directory),
     listen(url, onConnection, done, port) {
       noteStarted(directory, runtime.log);
       let socket: Promise<(() => Promise<void>) | void> | undefined;

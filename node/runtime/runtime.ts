@@ -21,6 +21,12 @@ export interface Runtime extends Environment {
   /** Present if the node encrypts its data. */
   readonly encryption?: NodeEncryption | undefined;
 
+  /**
+   * Only in the directory of an embedded database. It is called for each client that has opened that directory. The result tells whether
+   * the directory has a continuous backup that no process is running.
+   */
+  readonly watchBackup?: (() => () => boolean) | undefined;
+
   refill?: {
     /** Reports the refill of a damaged disk, given the share of the node's partitions that are out of sync. */
     actions(missing: number): HealingAction[];

@@ -76,20 +76,30 @@ it('a second process continues a schedule whose writer was killed, prints nothin
   expect(await verifyBackups(path.join(directory, 'series'))).toMatchObject([{ keys: 1 }]);
 });
 
-it('a program that exits just after a write warns if the backup is missing, until that is retired', async () => {
+it('other processes write to a protected directory only beside its backup, until that is retired', async () => {
   const { directory } = await makeCluster({ nodes: 1 });
-  const data = path.join(directory, 'embedded');
-  const write = (end: string) =>
-    startProgram(data, `const db = await open(directory, patient); await db.add('a', 1); ${end}`).ended;
-  const writer = await open(data, { backup: { target: path.join(directory, 'series') }, connectTimeoutMs: 60_000 });
-  onTestFinished(() => writer.close());
-  expect(await write('process.exit()')).toBe('0');
-  await writer.close();
-  const warnings = async (end: string) => (await write(end)).match(/DtpWarning: .*? continuous backup/g);
-  for (const end of ['', 'process.exit()', 'await db.close(); process.exit()'])
-    expect(await warnings(end)).toEqual([expect.stringContaining('are not in')]);
-  expect(await runDtp(['backup', '--retire', '--data', data], directory)).toMatchObject({ code: 0 });
-  expect(await write('process.exit()')).toBe('0');
-  await (await open(data, { backup: { target: path.join(directory, 'series') }, connectTimeoutMs: 60_000 })).close();
-  expect(await warnings('process.exit()')).toHaveLength(1);
+  const [data, target] = [path.join(directory, 'embedded'), path.join(directory, 'series')];
+  const program = `const db = await open(directory, patient); await db.add('a', 1).catch((e) => console.log(e.details.reason))`;
+  const write = () => startProgram(data, program).ended;
+  const dtp = (...words: string[]) => runDtp([...words, '--data', data], directory);
+  const withBackup = () => open(data, { backup: { target }, connectTimeoutMs: 60_000 });
+  await using first = await withBackup();
+  expect(await write()).toBe('0');
+  await first.close();
+  expect(await write()).toContain('not-running');
+  expect((await dtp('set', 'b', '1')).stderr).toContain('--backup');
+  expect(await dtp('set', 'b', '2', '--backup', target)).toMatchObject({ code: 0, stderr: '' });
+  await using copy = await open(':memory:');
+  await copy.restore(target, { requireCleanEnd: true });
+  expect(await copy.getMany(['a', 'b'])).toEqual([1, 2]);
+
+  // The node runs here, and the backup in another process.
+  await using holder = await open(data);
+  await expect(holder.set('c', 1)).rejects.toMatchObject({ details: { reason: 'not-running' } });
+  expect(await dtp('set', 'c', '2', '--backup', target)).toMatchObject({ code: 0 });
+  await expect(holder.set('c', 1)).rejects.toMatchObject({ details: { reason: 'not-running' } });
+  expect(await dtp('backup', '--retire')).toMatchObject({ code: 0 });
+  await holder.set('c', 3);
+  await (await withBackup()).close();
+  expect(await write()).toContain('not-running');
 });

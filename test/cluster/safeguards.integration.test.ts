@@ -31,10 +31,16 @@ it('open rejects before it restores or writes, if the nodes neither encrypt nor 
 it('a user without the right to operate gets the handle if the nodes do what it asks for', async () => {
   vi.stubEnv('TEST_KEY', randomBytes(32).toString('hex'));
   onTestFinished(() => void vi.unstubAllEnvs());
-  const config = { login: 'required', encryption: { key: { environment: 'TEST_KEY' } }, audit: { writes: ['account'] } };
+  const config = {
+    login: 'required',
+    encryption: { key: { environment: 'TEST_KEY' } },
+    audit: { writes: ['account'] },
+  };
   const cluster = await makeCluster({ nodes: 1, config });
   await cluster.start();
-  const admin = await opened(cluster.urls, { token: (await cluster.dtp('user', 'rescue', '--node', 'n1')).stdout.trim() });
+  const admin = await opened(cluster.urls, {
+    token: (await cluster.dtp('user', 'rescue', '--node', 'n1')).stdout.trim(),
+  });
   await admin.access.setRole('shop', { read: [['account']] });
   const { token } = await admin.access.addUser('shop', { roles: ['shop'] });
   const outcome = (options: OpenOptions) => failureOf(opened(cluster.urls, { token, ...options }));

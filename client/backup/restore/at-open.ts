@@ -51,6 +51,8 @@ const beginningMs = 10_000;
 /** Resolves to the records of a database that already had data and is not a drill, and otherwise to undefined. */
 export async function restoreAtOpen(job: Job, cluster: RawCluster, opening: Opening): Promise<Records | undefined> {
   const state = await stateOf(job, cluster);
+  // A directory that has stayed empty under its backup is protected already.
+  if (state.stage !== 'in-use') await cluster.calls.router.settings.embedded?.admitWrites?.();
   if (state.stage === 'empty') await closeIfNew(cluster, state.records);
   if (opening.pauseWork === true && (state.stage === 'empty' || state.stage === 'partial')) await requestPause(cluster);
   if (opening.isDrill) await drill(job, cluster, opening);
@@ -142,7 +144,8 @@ async function drill(job: Job, cluster: RawCluster, { pauseWork }: Opening): Pro
     try {
       // A process that cannot reach the store must not keep the others waiting.
       await target.stored.names();
-      if (!(await alone(target.options, () => restore(job, { isDrill: true, pauseWork, requireCleanEnd: false })))) await pause(target, pollMs);
+      if (!(await alone(target.options, () => restore(job, { isDrill: true, pauseWork, requireCleanEnd: false }))))
+        await pause(target, pollMs);
       else if (before === undefined || !records.isKept) return;
     } catch (error) {
       // Without a directory there is no lock, and the process that loses a race is refused.
@@ -207,8 +210,7 @@ async function restoreHeld(job: Job, cluster: RawCluster, opening: Opening): Pro
     return withLock(job, (held) => restoreHeld(held, cluster, opening), { waits: false });
   const { stage, plan } = await stateOf(job, cluster);
   if (stage === 'empty' && plan?.isDrill !== true && (await catalog.isEmpty())) return startEmpty(job, cluster);
-  while (!(await alone(target.options, () => restore(job, opening))))
-    await pause(target, pollMs);
+  while (!(await alone(target.options, () => restore(job, opening)))) await pause(target, pollMs);
 }
 
 async function startEmpty(job: Job, cluster: RawCluster): Promise<void> {
@@ -217,7 +219,10 @@ async function startEmpty(job: Job, cluster: RawCluster): Promise<void> {
   job.onNote(`${job.target.path} has no backup, so the database starts empty.`);
 }
 
-function restore(job: Job, { isDrill: asDrill, pauseWork, requireCleanEnd }: Pick<Opening, 'isDrill' | 'pauseWork' | 'requireCleanEnd'>): Promise<void> {
+function restore(
+  job: Job,
+  { isDrill: asDrill, pauseWork, requireCleanEnd }: Pick<Opening, 'isDrill' | 'pauseWork' | 'requireCleanEnd'>,
+): Promise<void> {
   const { target, onNote } = job;
   return job.connect(target.signal, async (cluster, onProgress) => {
     const { stage, plan, records } = await stateOf(job, cluster);

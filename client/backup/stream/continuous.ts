@@ -70,6 +70,8 @@ export class Continuous {
   readonly #guard: WriteGuard | undefined;
   #monitor: Monitor | undefined;
   #closing: Closing | undefined;
+  /** Ends the writes that a protected directory takes on account of this backup. */
+  #endAdmission: (() => void) | undefined;
   #isHealthy = false;
   #isOpen = false;
   /** How the last attempt ended, and since when attempts have ended in that way. */
@@ -123,7 +125,10 @@ export class Continuous {
     this.#closing = new Closing(this.#job.target, {
       closeTimeoutMs: this.#options.closeTimeoutMs,
       checksFiles: this.#options.isStartUp === true,
-      endWrites,
+      endWrites: () => {
+        this.#endAdmission?.();
+        return endWrites?.() === true;
+      },
       monitor: () => this.#monitor,
       lastAttempt: () => this.#last,
     });
@@ -170,12 +175,12 @@ export class Continuous {
         await monitor.look();
         const monitoring = monitor.run();
         // The backup of `open` protects nothing until that call has resolved.
-        const unprotect =
-          this.#options.isStartUp === true ? undefined : cluster.calls.router.settings.embedded?.protect?.();
+        const { embedded } = cluster.calls.router.settings;
+        if (this.#options.isStartUp !== true && !this.#isStopping) this.#endAdmission = await embedded?.admitWrites?.();
         try {
           await work(job, cluster, monitor);
         } finally {
-          unprotect?.();
+          this.#endAdmission?.();
           end(undefined);
           await monitoring;
           await monitor.endWaiting();
@@ -217,7 +222,8 @@ export class Continuous {
     const { target, onNote } = job;
     if (monitor.records?.isDrill === true) throw drillRefusal(target.path);
     // Otherwise each attempt would leave a run without changes.
-    if (this.#last?.error instanceof BackupFault && this.#last.error.reason === 'access') await checkRights(job, cluster);
+    if (this.#last?.error instanceof BackupFault && this.#last.error.reason === 'access')
+      await checkRights(job, cluster);
     if (!(this.#last?.error instanceof TargetBusy || this.#last?.error instanceof StillBlank))
       await checkOwner(cluster, await readStanding(cluster, target.folder()), this.#options.isStartUp);
     await target.hold((held) => this.#own({ ...job, target: held }, cluster, monitor), {

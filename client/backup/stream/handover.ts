@@ -71,7 +71,11 @@ function takeOverHeld(job: Job): Promise<void> {
       onGap,
     });
     const record = (): Promise<boolean> => tryRecord(cluster, { name: target.name, facts: writer.nextFacts() });
-    const writer: StreamWriter = new StreamWriter(cluster, run, 0, { series: () => target.folder(), record, withoutAccess: target.options.withoutAccess });
+    const writer: StreamWriter = new StreamWriter(cluster, run, 0, {
+      series: () => target.folder(),
+      record,
+      withoutAccess: target.options.withoutAccess,
+    });
     await writer.catchUp();
     await record();
     await writeHeartbeat(target.stored, { ...writer.heartbeat, isFinal: true });

@@ -97,7 +97,8 @@ async function pickFrom(catalog: Catalog, at: At | undefined, options: PickOptio
     const warnings = [ending, doubt && `${doubt} ${confirmationAdvice}`];
     const isLastState = await isLastStateOf(catalog, located);
     const { branch, at: version } = located.cut;
-    const isEarlier = async (): Promise<boolean> => (at ?? options.run) !== undefined && goesOnAfter(catalog, [branch], version);
+    const isEarlier = async (): Promise<boolean> =>
+      (at ?? options.run) !== undefined && goesOnAfter(catalog, [branch], version);
     return Object.assign(built, { isLastState, isEarlier, warning: warnings.filter(Boolean).join(' ') || undefined });
   }
   throw await refusal(catalog, at, built as BackupFault | null);

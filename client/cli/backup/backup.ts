@@ -108,11 +108,10 @@ export function registerBackup(program: Command, terminal: Terminal): void {
         new Option('--list', 'list the backups and their timestamps; needs no cluster').conflicts(writeOptions),
       )
       .addOption(
-        new Option('--retire', 'end the alert for a continuous backup that was stopped for good').conflicts([
-          ...writeOptions,
-          'verify',
-          'list',
-        ]),
+        new Option(
+          '--retire',
+          'end the alert for a continuous backup that was stopped for good, and its directory’s protection',
+        ).conflicts([...writeOptions, 'verify', 'list']),
       )
       .addOption(
         new Option('--owner', 'show which database owns the series; needs no cluster').conflicts([

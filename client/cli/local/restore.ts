@@ -5,6 +5,7 @@ import { pauseNote } from '../../backup/restore/pause.ts';
 import { addressesIn } from '../../config/find.ts';
 import { readViewNote } from '../../config/view-note.ts';
 import { limits, type Work } from '../../index.ts';
+import { routerOf } from '../../router-of.ts';
 import { embeddedNodeId } from '../../wire/embedded.ts';
 import { configDefault, withDatabase } from '../connection.ts';
 import { chosenNode, embeddedOption } from './node-choice.ts';
@@ -79,7 +80,11 @@ export function registerRestore(program: Command, terminal: Terminal, finish: (c
       }));
       finish(code);
       if (data === undefined || code !== 0 || !(pauseWork ?? isAlone(data))) return;
-      const paused = await withDatabase({ data, timeout: limits.deadlineMsMax }, (db) => db.queues.pauseAll());
+      const paused = await withDatabase({ data, timeout: limits.deadlineMsMax }, async (db) => {
+        // The directory is behind its backup now, and cannot run it until a handover.
+        await routerOf(db).settings.embedded?.admitWrites?.();
+        return db.queues.pauseAll();
+      });
       if (paused > 0 || pauseWork === true) terminal.note(json === true ? JSON.stringify({ paused }) : pauseNote(paused));
     });
 }

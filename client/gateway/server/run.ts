@@ -2,7 +2,7 @@
 import { isIPv6 } from 'node:net';
 import { makeLog, type LogLevel } from '../../../node/runtime/log.ts';
 import { isLoopbackName } from '../../../node/runtime/port/listen-address.ts';
-import { clusterOf, encryptionOf, tlsOf, type ConnectionOptions } from '../../cli/connection.ts';
+import { backupOf, clusterOf, encryptionOf, tlsOf, type ConnectionOptions } from '../../cli/connection.ts';
 import { InputError } from '../../cli/exit-codes.ts';
 import type { DefinitionsOptions } from '../../cli/definitions.ts';
 import { onEndOfShell } from '../../cli/parent.ts';
@@ -101,6 +101,7 @@ function locate(options: GatewayOptions): {
 } {
   const { data, readOnly, timeout: timeoutMs } = options;
   if (readOnly === true && data === undefined) throw new InputError('--read-only needs --data.', 'usage');
+  const backup = backupOf(options);
   const found =
     (options.nodes ?? data) === undefined
       ? clusterOf(options.config)
@@ -113,7 +114,7 @@ function locate(options: GatewayOptions): {
   const openAs: Open = (token) =>
     data === undefined
       ? connect({ ...common, token, nodes, cluster: found.cluster, connectTimeoutMs: Math.min(timeoutMs, 5_000) })
-      : open(data, { ...common, token, readOnly, encryption: encryptionOf(data), connectTimeoutMs: timeoutMs });
+      : open(data, { ...common, token, readOnly, backup, encryption: encryptionOf(data), connectTimeoutMs: timeoutMs });
   return { environment, openAs, nodes, isLocal: found.isLocal };
 }
 

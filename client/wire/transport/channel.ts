@@ -22,6 +22,8 @@ export interface Channel {
   readonly certificate: PeerCertificate | null;
   /** The connection closes as soon as the other process ends, and a silent peer is waited for: it is an embedded node, or its client. */
   readonly needsNoHeartbeats?: boolean;
+  /** The client has opened the node's directory, and not its address. */
+  readonly isEmbedded?: boolean;
 }
 
 /** The default for connections without transport details, such as simulated ones, which never leave the process. */

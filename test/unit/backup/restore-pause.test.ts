@@ -87,23 +87,26 @@ it.each([
   );
 });
 
-it.each([{ pauseWork: true }, { drill: true }])('an interrupted restore with %o is continued with the pause, also without the option', async (purpose) => {
-  const backup = await backupWithWork(application());
-  let isOver = false;
-  for (let n = 1; !isOver; n += 4)
-    await inCluster(async ({ db, raw, cluster }) => {
-      await closeForRestore(raw, purpose);
-      const interrupted = interruptedAt(await cluster.connect(), n);
-      isOver = await restoreCluster(interrupted, backup).then(
-        () => true,
-        () => false,
-      );
-      const seen = await db.queues.status(mails, { timeoutMs: 200 }).catch((error) => error.code);
-      expect(seen === 'unavailable' || seen.paused, `request ${n}`).toBe(true);
-      await restoreCluster(raw, backup);
-      expect(await db.queues.resumeAll(), `request ${n}`).toBe(4);
-    });
-});
+it.each([{ pauseWork: true }, { drill: true }])(
+  'an interrupted restore with %o is continued with the pause, also without the option',
+  async (purpose) => {
+    const backup = await backupWithWork(application());
+    let isOver = false;
+    for (let n = 1; !isOver; n += 4)
+      await inCluster(async ({ db, raw, cluster }) => {
+        await closeForRestore(raw, purpose);
+        const interrupted = interruptedAt(await cluster.connect(), n);
+        isOver = await restoreCluster(interrupted, backup).then(
+          () => true,
+          () => false,
+        );
+        const seen = await db.queues.status(mails, { timeoutMs: 200 }).catch((error) => error.code);
+        expect(seen === 'unavailable' || seen.paused, `request ${n}`).toBe(true);
+        await restoreCluster(raw, backup);
+        expect(await db.queues.resumeAll(), `request ${n}`).toBe(4);
+      });
+  },
+);
 
 it('open, restore-cluster, restore-keys and restore pause the work that they bring back', async () => {
   const { db, dtp, file, directory } = await project();
@@ -121,9 +124,7 @@ it('open, restore-cluster, restore-keys and restore pause the work that they bri
 
   const onNote = vi.fn();
   const warnings = caughtWarnings();
-  const drill = await opened(':memory:', {
-    backup: { target: file('series'), drill: true, onNote, ...quiet },
-  });
+  const drill = await opened(':memory:', { backup: { target: file('series'), drill: true, onNote, ...quiet } });
   expect([await state(drill), onNote.mock.calls.join()]).toEqual([waiting, expect.stringContaining('resumeAll')]);
   expect(warnings()).toHaveLength(1);
 
@@ -153,7 +154,9 @@ it('an earlier moment is paused however it is chosen, and the newest state is no
     const copy = await opened(':memory:');
     const before = warnings().length;
     const { paused = 0 } = await copy.restore(source, options);
-    expect(warnings().slice(before)).toEqual(paused > 0 && !('pauseWork' in options) ? [expect.stringContaining('resume --all')] : []);
+    expect(warnings().slice(before)).toEqual(
+      paused > 0 && !('pauseWork' in options) ? [expect.stringContaining('resume --all')] : [],
+    );
     const status = await copy.queues.status(mails);
     await copy.close();
     return status.paused;

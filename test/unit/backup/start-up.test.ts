@@ -9,7 +9,7 @@ import { afterAll, expect, it, onTestFinished, vi } from 'vitest';
 import { DiskFolder } from '../../../client/backup/disk-folder.ts';
 import { Catalog } from '../../../client/backup/stream/catalog.ts';
 import { Stream } from '../../../client/backup/stream/stream.ts';
-import { open, type Database } from '../../../client/index.ts';
+import { open, queue, space, type Database } from '../../../client/index.ts';
 
 const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
 afterAll(() => fs.rmSync(directory, { recursive: true }));
@@ -38,10 +38,15 @@ it('two handles share one restore, which brings the settings back, and a drill s
   expect(await (await opened(':memory:', { backup })).get('a')).toBe(3);
 });
 
-it('close rejects if the last changes cannot be stored', async () => {
-  const db = await open(':memory:', { backup: { target: at('broken/series'), closeTimeoutMs: 200, onError() {} } });
-  fs.renameSync(at('broken'), at('moved'));
-  fs.writeFileSync(at('broken'), '');
+it.each(['open', 'db.backup'])('an outage of the store refuses no write, and close rejects, with %s', async (kind) => {
+  const [location, store] = [at(`outage-${kind}`), at(`broken-${kind}`)];
+  const target = path.join(store, 'series');
+  const options = { closeTimeoutMs: 200, onError() {} };
+  await opened(location, { backup: { target } }).then((db) => db.set('a', 0).then(() => db.close()));
+  const db = await open(location, { backup: kind === 'open' ? { target, ...options } : undefined });
+  if (kind !== 'open') await db.backup(target, { continuous: true, ...options });
+  fs.renameSync(store, `${store}-moved`);
+  fs.writeFileSync(store, '');
   await db.set('a', 1);
   await expect(db.close()).rejects.toMatchObject({ code: 'backup-unavailable', details: { reason: 'not-stored' } });
   await expect(db.get('a')).rejects.toMatchObject({ code: 'closed' });
@@ -108,79 +113,112 @@ it('a handle without the option that outlives the backup leaves the end clean', 
   expect(await copy.get('a')).toBe(1);
 });
 
-it('a handle without the option warns once if no backup stores its writes', async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
-  const location = at('forgotten');
-  const backup = { target: at('forgotten-series') };
-  const write = (db) => db.add('a', 1).then(() => db.add('a', 1));
-  const warningsOf = async (work) => {
-    warn.mockClear();
-    const db = await opened(location);
-    await work(db).then(() => db.close());
-    return warn.mock.calls.filter(([text]) => text.includes('not in its continuous backup')).length;
-  };
-  expect(await warningsOf(write)).toBe(0);
-  let writer = await opened(location, { backup });
-  expect(await warningsOf((db) => write(db).then(() => writer.close()))).toBe(0);
-  expect(await warningsOf((db) => db.transaction((tx) => tx.getMany(['a', 'b'])))).toBe(0);
-  expect(await warningsOf(write)).toBe(1);
-  writer = await opened(location, { backup });
-  expect(
-    await warningsOf((db) =>
-      write(db)
-        .then(() => writer.close())
-        .then(() => write(db)),
-    ),
-  ).toBe(1);
-  expect(await warningsOf((db) => db.backup(backup.target, { continuous: true }).then(() => write(db)))).toBe(0);
-});
+const notRunning = { code: 'backup-refused', details: { reason: 'not-running' } };
 
-it('a handle without the option warns of a write between the last upload and the end of close', async () => {
-  const writer = await opened(at('closing'), { backup: { target: at('closing-series') } });
-  const worker = await opened(at('closing'));
-  await writer.set('a', 1);
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  vi.spyOn(Stream.prototype, 'checkFiles').mockImplementation(async () => void (await worker.set('a', 2)));
-  onTestFinished(() => void vi.restoreAllMocks());
-  await writer.close();
-  expect(warn.mock.calls.map((call: unknown[]) => call[2])).toEqual(['DTP_BACKUP_NOT_STORED']);
-});
-
-it('a handle without the option is not warned while another one runs db.backup', async () => {
-  const location = at('replaced');
-  const backup = { target: at('replaced-series') };
+/** A closed directory that has had the option `backup`. */
+async function protectedDirectory(name: string) {
+  const [location, backup] = [at(name), { target: at(`${name}-series`) }];
   await opened(location, { backup }).then((db) => db.set('a', 1).then(() => db.close()));
-  const schedule = await (await opened(location)).backup(backup.target, { continuous: true });
+  return { location, backup };
+}
+
+it('a protected directory takes writes only while its backup runs', async () => {
+  const [location, backup] = [at('forgotten'), { target: at('forgotten-series') }];
+  // This handle has started the node before the directory was protected.
   const db = await opened(location);
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
-  await db.set('a', 2);
-  expect(warn).not.toHaveBeenCalled();
-  await schedule.stop();
-  await db.set('a', 3);
-  expect(warn.mock.calls.map((call) => call[2])).toEqual(['DTP_BACKUP_NOT_STORED']);
+  await db.set('a', 1);
+  await (await opened(location, { backup })).close();
+  const item = space('item', { version: 1 });
+  const writes = [
+    () => db.set('a', 0),
+    () => db.add('a', 1),
+    () => db.deleteAll({ start: 'a', end: 'b' }),
+    () => db.transaction(async (tx) => tx.set('b', await tx.get('a'))),
+    () => db.enqueue(queue('mails'), 0),
+    () => db.set(item(1), 0),
+  ];
+  for (const write of writes) await expect(write(), String(write)).rejects.toMatchObject(notRunning);
+  expect(await db.transaction((tx) => tx.getMany(['a', 'b']))).toEqual([1, undefined]);
+  await db.backup(at('forgotten-once'));
+  await expect(db.set('a', 0)).rejects.toMatchObject(notRunning);
+
+  const writer = await opened(location, { backup });
+  await db.set('a', 2).then(() => writer.close());
+  await expect(db.set('a', 0)).rejects.toMatchObject(notRunning);
+  const schedule = await (await opened(location)).backup(backup.target, { continuous: true });
+  await db.add('a', 1).then(() => schedule.stop());
+  await expect(db.set('a', 0)).rejects.toMatchObject(notRunning);
+  expect(await (await opened(':memory:', { backup })).get('a')).toBe(3);
 });
 
-it('a handle without the option warns while another handle waits for a series that was taken over', async () => {
-  const location = at('displaced');
-  const backup = { target: at('displaced-series') };
-  const owner = await opened(location, { backup });
-  await owner.set('a', 1).then(() => owner.close());
+it.each(['open', 'db.backup'])(
+  'no write is taken between the last upload and the end of a backup of %s',
+  async (kind) => {
+    const { location, backup } = await protectedDirectory(`closing-${kind}`);
+    const worker = await opened(location);
+    const running = await (kind === 'open'
+      ? opened(location, { backup })
+      : worker.backup(backup.target, { continuous: true }));
+    let late: unknown;
+    const { finish } = Stream.prototype;
+    vi.spyOn(Stream.prototype, 'finish').mockImplementation(async function (this: Stream, ...args) {
+      late = await worker.set('a', 2).catch((error: unknown) => error);
+      return finish.apply(this, args);
+    });
+    onTestFinished(() => void vi.restoreAllMocks());
+    await running[Symbol.asyncDispose]();
+    expect([late, await worker.get('a')]).toMatchObject([notRunning, 1]);
+  },
+);
+
+it('a protected directory takes no write while a handle waits for a series that was taken over', async () => {
+  const { location, backup } = await protectedDirectory('displaced');
   await opened(at('successor'), { backup });
   const cancel = new AbortController();
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
   const onNote = vi.fn();
   const waiting = open(location, { backup: { ...backup, onNote, signal: cancel.signal } }).catch(({ code }) => code);
   await vi.waitUntil(() => onNote.mock.calls.length > 0, 10_000);
-  const db = await opened(location);
-  await db.set('a', 2).then(() => db.close());
+  await expect((await opened(location)).set('a', 2)).rejects.toMatchObject(notRunning);
   cancel.abort();
-  expect([await waiting, warn.mock.calls.join()]).toEqual([
-    'cancelled',
-    expect.stringContaining('not in its continuous'),
-  ]);
+  expect(await waiting).toBe('cancelled');
+});
+
+it('a moved directory stays protected, and a copy or a drill is an ordinary database', async () => {
+  const { location, backup } = await protectedDirectory('original');
+  fs.cpSync(location, at('copy'), { recursive: true, preserveTimestamps: true });
+  fs.renameSync(location, at('renamed'));
+  await expect((await opened(at('renamed'))).set('a', 2)).rejects.toMatchObject(notRunning);
+  for (const drill of [true, undefined])
+    await (await opened(at('drilled'), { backup: { ...backup, drill, onError() {} } })).close();
+  const warn = vi.spyOn(process, 'emitWarning');
+  onTestFinished(() => warn.mockRestore());
+  for (const name of ['copy', 'drilled']) expect((await (await opened(at(name))).add('a', 1)).value).toBe(2);
+  expect(warn).not.toHaveBeenCalled();
+});
+
+it('a protected directory that has stayed empty gets what another machine has stored since', async () => {
+  const backup = { target: at('blank-series') };
+  await (await opened(at('blank'), { backup })).close();
+  await opened(':memory:', { backup }).then((db) => db.set('a', 1).then(() => db.close()));
+  await expect((await opened(at('blank'))).restore(backup.target)).rejects.toMatchObject(notRunning);
+  expect(await (await opened(at('blank'), { backup })).get('a')).toBe(1);
+});
+
+it('a worker waits for the backup of its directory, and its job uses no attempt meanwhile', async () => {
+  const { location, backup } = await protectedDirectory('working');
+  const [db, writer] = [await opened(location), await opened(location, { backup })];
+  const mails = queue('mails', { maxAttempts: 1 });
+  await db.enqueue(mails, 0);
+  const refused = Promise.withResolvers<void>();
+  const handler = async (): Promise<void> => {
+    await writer.close();
+    await db.set('sent', true).finally(refused.resolve);
+  };
+  const worker = db.work(mails, handler, { onError() {} });
+  await refused.promise;
+  await opened(location, { backup });
+  await vi.waitUntil(() => db.get('sent'), 20_000);
+  await worker.stop();
 });
 
 it('a start with a wrong key while the store is down binds nothing, and the directory still awaits its drill', async () => {

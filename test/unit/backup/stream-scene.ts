@@ -31,7 +31,11 @@ export function jobFor(
 }
 
 /** Resolves when the present is restorable. `kill` stops without a flush. */
-export async function startStream(raw: RawCluster, series: Folder, { withoutAccess, ...options }: Partial<ContinuousOptions> & { withoutAccess?: boolean } = {}) {
+export async function startStream(
+  raw: RawCluster,
+  series: Folder,
+  { withoutAccess, ...options }: Partial<ContinuousOptions> & { withoutAccess?: boolean } = {},
+) {
   const ended = new AbortController();
   const messages: string[] = [];
   const say = (message: unknown): void => void messages.push(String(message));

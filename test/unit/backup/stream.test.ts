@@ -265,7 +265,10 @@ it('a stream is refused while it cannot include the users, unless it is to leave
       await sleep(5_000);
       const { runs } = await Catalog.of(series);
       await sleep(20_000);
-      expect([whole.messages.join(), (await Catalog.of(series)).runs]).toEqual([expect.stringContaining('admin right'), runs]);
+      expect([whole.messages.join(), (await Catalog.of(series)).runs]).toEqual([
+        expect.stringContaining('admin right'),
+        runs,
+      ]);
       await db.access.setRole('backup', { ...rights, admin: true });
       await sleep(5_000);
       await whole.stop();

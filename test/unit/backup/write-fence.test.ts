@@ -27,6 +27,20 @@ function permitted() {
   return { fence, client, writesAfter };
 }
 
+it('does not acknowledge a commit during which the backup of its directory has stopped', () => {
+  const view = { members: ['n1'] };
+  const fence = new WriteFence({ machineClock: { monotonicMs: () => 0 }, topology: { view } });
+  const sent = [];
+  const withholds = (version: number): boolean =>
+    fence.withholds([Tag.committed, 1, version, true], {
+      missesBackup: true,
+      send: (message) => sent.push(message[2]),
+    });
+  expect([withholds(0), withholds(7), sent]).toEqual([false, true, ['outcome-unknown']]);
+  view.members.push('n2');
+  expect(withholds(7)).toBe(false);
+});
+
 it('waits for a paused writer for as long as it is connected', () => {
   const { client, writesAfter } = permitted();
   expect([writesAfter(9), writesAfter(100)]).toEqual([true, false]);

@@ -25,7 +25,7 @@ const warningIntervalMs = 60_000;
 
 /** Whether the cluster may be able to do the same thing later. */
 export const isTransient = (error: unknown): boolean =>
-  error instanceof DtpError && (error.retryable || !error.definite);
+  error instanceof DtpError && (error.retryable || !error.definite || error.details['reason'] === 'not-running');
 
 export class Consumer {
   /** Its calls are cancelled when the consumer ends. */

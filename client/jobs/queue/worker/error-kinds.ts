@@ -65,7 +65,8 @@ const kinds: Record<ErrorCode, Rule> = {
   'bad-message': 'failure',
   'backup-absent': 'failure',
   'backup-damaged': 'failure',
-  'backup-refused': 'failure',
+  // A protected directory takes writes again when a process runs its backup.
+  'backup-refused': ({ reason }) => (reason === 'not-running' ? 'outage' : 'failure'),
   'backup-unavailable': 'failure',
   'point-exists': 'failure',
   'point-unknown': 'failure',
