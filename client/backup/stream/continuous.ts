@@ -335,6 +335,7 @@ export class Continuous {
       ...options,
       skipsIdle: this.#skipsIdle,
       yieldsIfBlank: () => options.isStartUp !== true && !this.#isStopping,
+      standBy: () => monitor.standBy(),
       record: () => monitor.report(),
       hasStandby: () => monitor.hasStandby,
       onGap,

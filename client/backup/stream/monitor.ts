@@ -159,6 +159,12 @@ export class Monitor {
     });
   }
 
+  /** For a writer that releases the lock and goes on. Until it signs off, a restore warns of the writes that it may have made. */
+  standBy(): string[] {
+    this.#hasStoodBy = true;
+    return [...this.standbys, this.#options.sender];
+  }
+
   /** For a process that stops after the writer, with all changes stored. */
   async signOff(): Promise<void> {
     const run = this.records?.facts.get(this.#target.name)?.positions?.[0]?.run;

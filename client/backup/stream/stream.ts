@@ -21,6 +21,8 @@ export interface StreamOptions extends ScheduleOptions, Omit<WriterOptions, 'ser
   readonly skipsIdle: boolean;
   /** Ends the run if the database stays without a key. */
   readonly yieldsIfBlank: () => boolean;
+  /** This process goes on without the lock. Returns all that may write after the run. */
+  readonly standBy: () => readonly string[];
   readonly hasStandby: () => boolean;
   readonly onGap: (why: string) => void;
   readonly onStored: () => void;
@@ -176,7 +178,7 @@ export class Stream {
   async #yieldIfBlank(end: (reason: unknown) => void): Promise<void> {
     await this.#job.target.sleep(blankMs);
     if (!this.writer.isBlank || this.#job.target.signal.aborted || !this.#options.yieldsIfBlank()) return;
-    await this.finish();
+    await this.finish({ ...this.#ending, standbys: this.#options.standBy() });
     // The first write may have come while the store was answering. The lock is then kept for the next run.
     await this.writer.catchUp();
     // Ending the run would abort the last heartbeat of a `close` that has begun meanwhile.

@@ -14,15 +14,4 @@ export class Application extends Machine {
   /** The machine that took over the backup series while this one was paused. A restart or regained ownership clears it. */
   successor: Application | undefined;
   writes: { state: State; atMs: number; version: number }[] = [];
-  /**
-   * An empty database that `open` did not start releases the lock, so the series cannot show its first write. This is
-   * set by such a write, until the machine has a run or `close` claims to have stored it.
-   */
-  hasWrittenWithoutRun = false;
-
-  override async close(): Promise<boolean> {
-    const isStored = await super.close();
-    if (isStored) this.hasWrittenWithoutRun = false;
-    return isStored;
-  }
 }

@@ -169,7 +169,6 @@ export class Life {
       this.#hold(machine, found);
       return false;
     }
-    machine.hasWrittenWithoutRun = machine.state.number === 0 && !machine.isGuarded && !machine.continuous?.stream;
     if (machine.successor) await this.#checkReturn(machine);
     this.#hold(machine, state);
     machine.writes.push({ state, atMs: store.nowMs, version: (await settle(machine.db.entry('state'))).version });
@@ -229,7 +228,7 @@ export class Life {
     const isOpen = await this.#started(fresh, opening);
     const hasWarned = fresh.messages.some((line) => line.includes('did not end cleanly'));
     const isRestored = fresh.messages.some((line) => line.includes(': Restored '));
-    if (isOpen && isRestored && owner && !owner.wasCutOff && !owner.hasWrittenWithoutRun)
+    if (isOpen && isRestored && owner && !owner.wasCutOff)
       assert.ok(hasWarned || includes(fresh.state, owner.state), 'open lacks writes, and has not warned');
     assert.ok(isOpen || this.#faults.store || this.#hasLostFile, 'a deployment has failed without a fault');
     if (isOpen && !(newest instanceof BackupFault)) assert.ok(includes(fresh.state, newest), 'open has lost writes');
@@ -463,10 +462,7 @@ export class Life {
     assert.ok(!this.#drilled.has(this.#newest), 'a drill has taken the series');
     const owners = this.#up.filter(({ continuous, wasCutOff }) => continuous?.stream && !wasCutOff);
     assert.ok(owners.length <= 1, 'a live owner was displaced');
-    for (const machine of this.#up.filter(({ continuous }) => continuous?.stream)) {
-      machine.successor = undefined;
-      machine.hasWrittenWithoutRun = false;
-    }
+    for (const machine of this.#up.filter(({ continuous }) => continuous?.stream)) machine.successor = undefined;
     for (const machine of this.#up) await this.#checkLag(machine);
   }
 
