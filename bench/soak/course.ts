@@ -133,6 +133,6 @@ async function auditRestored({ site, application, traffic, monitor }: Soak): Pro
     monitor.fault(`the stream has a gap; its spans end at ${[...ends].join()}`);
   if (!backups.every(({ encrypted }) => encrypted)) monitor.fault('a backup is not encrypted');
   await using copy = await open(path.join(site.cluster.directory, 'restored'), { encryption, timeoutMs: 60_000 });
-  monitor.note(`${(await copy.restore(site.series, { drill: true })).keys} keys are restored`);
+  monitor.note(`${(await copy.restore(site.series, { drill: true, pauseWork: false })).keys} keys are restored`);
   return await auditAtRest(copy, application, traffic);
 }

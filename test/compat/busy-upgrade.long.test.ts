@@ -119,7 +119,7 @@ it.each([
     expect(backups[0].restorableUntil).toBe(backups.at(-1).restorableUntil);
     for (const { stage, at, content } of stages) {
       await using copy = await present.open(':memory:', { timeoutMs: 60_000 });
-      await copy.restore(series, { at, drill: true });
+      await copy.restore(series, { at, drill: true, pauseWork: false });
       assert.deepStrictEqual({ stage, content: await contentOf(copy) }, { stage, content });
       await expectUnfinishedWork(copy);
     }

@@ -46,7 +46,7 @@ it.each([fifthRelease, sixthRelease])('the jobs in a backup of %s generate their
 
   const data = path.join(directory, 'data');
   await (await current.open(data)).close();
-  await succeed(directory, 'restore-keys backup --prefix [] --other-cluster --data data');
+  await succeed(directory, 'restore-keys backup --prefix [] --other-cluster --no-pause-work --data data');
   const repaired = await current.open(data, { timeoutMs: 60_000 });
   expect(await runJobs(current, repaired).finally(() => repaired.close())).toEqual(expected);
 });

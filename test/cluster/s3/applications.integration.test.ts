@@ -1,6 +1,6 @@
 /** Applications that protect themselves, against a versioned bucket. */
 import { randomBytes } from 'node:crypto';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { open, verifyBackups } from '../../../client/index.ts';
 import { RawCluster } from '../../../client/backup/cluster.ts';
 import { writeRecord } from '../../../client/backup/stream/records.ts';
@@ -91,9 +91,11 @@ it('an increment lists the files of the whole series once', async () => {
 
 it('the key of open encrypts the backups and the stream of a cluster', async () => {
   const { s3, objects } = await startMockStore();
-  const cluster = await makeCluster({ nodes: 1 });
+  vi.stubEnv('TEST_KEY', randomBytes(32).toString('hex'));
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const encryption = { key: { environment: 'TEST_KEY' } };
+  const cluster = await makeCluster({ nodes: 1, config: { encryption } });
   await cluster.start();
-  const encryption = { key: { value: randomBytes(32).toString('hex') } };
   const db = await opened(cluster.urls, { encryption, backup: { target, s3 } });
   await db.set('card', 'secret');
   expect(await db.backup('s3://bucket/single', { s3 })).toMatchObject({ encrypted: true });

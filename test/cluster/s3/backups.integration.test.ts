@@ -206,7 +206,7 @@ it('a restored database that waits for the lease says that its changes are not s
       await restored.backup(url, { continuous: true, onError });
       await vi.waitUntil(() => onError.mock.calls.join().includes('is waiting'), patiently);
       await restored.set('unstored', 1);
-      await restored.close();
+      await expect(restored.close()).rejects.toMatchObject({ details: { reason: 'not-stored' } });
     },
     { lock: 'stream' },
   );

@@ -213,7 +213,7 @@ it('a standby stores what it wrote after the writer closed, and an older copy of
 
   const reverted = await protect(older);
   await reverted.set('other', 1);
-  await reverted.close();
+  await expect(reverted.close()).rejects.toMatchObject({ details: { reason: 'not-stored' } });
   expect(await restoredKeys()).toEqual(['late']);
   expect(errors.join()).toContain('--take-over');
   const { owner } = JSON.parse(await succeed(home, `backup ${target} --owner --json`));

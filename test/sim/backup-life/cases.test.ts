@@ -109,17 +109,23 @@ it('a running database without keys leaves the series to one that has some', asy
   expect(await site.settle(ownerOf(real.job.target))).toMatchObject({ run: 2 });
 });
 
-it.each([true, false])('a database that has released its empty series ends cleanly only by a close: %s', async (isClosed) => {
-  const site = newSite(1);
-  const machine = await new Machine(site, 'new').boot();
-  machine.protect();
-  await site.world.runFor(6_000);
-  expect(machine.continuous.stream).toBeUndefined();
-  if (isClosed) await machine.close();
-  else await site.settle(machine.db.set('a', 1)).then(() => machine.host.crash());
-  const { manifest, warning } = await site.settle(pickMoment(site.store.series));
-  expect([manifest.sums.keys, warning]).toEqual([0, isClosed ? undefined : expect.stringContaining('not end cleanly')]);
-});
+it.each([true, false])(
+  'a database that has released its empty series ends cleanly only by a close: %s',
+  async (isClosed) => {
+    const site = newSite(1);
+    const machine = await new Machine(site, 'new').boot();
+    machine.protect();
+    await site.world.runFor(6_000);
+    expect(machine.continuous.stream).toBeUndefined();
+    if (isClosed) await machine.close();
+    else await site.settle(machine.db.set('a', 1)).then(() => machine.host.crash());
+    const { manifest, warning } = await site.settle(pickMoment(site.store.series));
+    expect([manifest.sums.keys, warning]).toEqual([
+      0,
+      isClosed ? undefined : expect.stringContaining('not end cleanly'),
+    ]);
+  },
+);
 
 it('links repeat what restores did to jobs, expired keys and the ledger, without a new backup', async () => {
   const { world, store, owner, boot, settle } = await production();

@@ -6,6 +6,7 @@ import { backUp } from '../../../client/backup/run.ts';
 import { takeOver } from '../../../client/backup/stream/handover.ts';
 import { pickMoment } from '../../../client/backup/stream/pick.ts';
 import { parseHeartbeat, readStart, runsIn } from '../../../client/backup/stream/runs.ts';
+import { queue } from '../../../client/index.ts';
 import type { DtpError } from '../../../client/wire/errors.ts';
 import { entriesOf } from '../../unit/backup/scene.ts';
 import { Application } from './application.ts';
@@ -19,6 +20,7 @@ const lagSlackMs = 2_000;
 /** After a restart, versions are up to a second ahead of the clock. */
 const clockSlackMs = 1_100;
 const keys = [...'abcdefgh'];
+const mails = queue('mails');
 
 export class Life {
   readonly #site: Site;
@@ -32,6 +34,8 @@ export class Life {
   readonly #drilled = new Set<State>();
   /** The writes that a new owner has started without, after a warning. */
   readonly #passedOver = new Set<State>();
+  /** The first write also enqueues a job, which no worker takes. */
+  readonly #hasWork: boolean;
   #newest: State;
   #hasLostFile = false;
 
@@ -40,6 +44,7 @@ export class Life {
     const { random } = this.#site.world;
     this.#truth = new Truth(this.#site.store.series);
     this.#newest = this.#truth.states[0];
+    this.#hasWork = [0, 4].includes(seed % 5);
     this.#faults = {
       clocks: random.chance(0.4),
       store: random.chance(0.5),
@@ -137,7 +142,12 @@ export class Life {
     return work.then(() => true, failed);
   }
 
-  async #started(machine: Application, starting: Promise<boolean> = Promise.resolve(true)): Promise<boolean> {
+  /** `mayBePaused`: an earlier moment was asked for. */
+  async #started(
+    machine: Application,
+    starting: Promise<boolean> = Promise.resolve(true),
+    mayBePaused = false,
+  ): Promise<boolean> {
     const { settle } = this.#site;
     if (!(await settle(starting))) {
       machine.host.crash();
@@ -145,7 +155,17 @@ export class Life {
     }
     this.#hold(machine, this.#truth.identify(await settle(entriesOf(machine.db))));
     this.#note(`${machine.name} serves state ${machine.state.number}`);
+    const isPaused = await this.#isPaused(machine);
+    if (machine.isDrill) assert.notEqual(isPaused, false, 'the work of a drill runs');
+    else assert.ok(isPaused !== true || mayBePaused, 'the work of the newest state is paused');
     return true;
+  }
+
+  /** Undefined if the database has no job. */
+  async #isPaused({ db }: Application): Promise<boolean | undefined> {
+    if (!this.#hasWork) return undefined;
+    const { paused, depth } = await this.#site.settle(db.queues.status(mails));
+    return depth > 0 ? paused : undefined;
   }
 
   /** Resolves to whether the write was acknowledged. */
@@ -157,6 +177,7 @@ export class Life {
     const writing = machine.db.transaction((tx) => {
       for (const key of ['state', ...set]) tx.set(key, state.number);
       tx.delete(deleted);
+      if (this.#hasWork && state.parent.number === 0 && !machine.isDrill) tx.enqueue(mails, 0);
     });
     const mayRefuse = (machine.isGuarded || machine.wasGuarded) && machine !== this.#owner;
     const [outcome] = await settle(Promise.allSettled([writing]));
@@ -303,8 +324,15 @@ export class Life {
     const machine = await this.#add().boot();
     const moment = this.#moments.length > 0 && world.random.chance(0.3) ? world.random.pick(this.#moments) : undefined;
     machine.isDrill = drill;
+    const newest = this.#hasWork && moment ? await this.#truth.restore() : undefined;
     const restoring = restoreFrom(machine.raw, machine.job.target, { drill, at: moment?.version, run: moment?.run });
-    if (await this.#started(machine, this.#attempt(restoring))) machine.protect(this.#settings);
+    if (!(await this.#started(machine, this.#attempt(restoring), moment !== undefined))) return;
+    if (newest !== undefined && !drill) {
+      const isEarlier = !(newest instanceof BackupFault) && !includes(machine.state, newest);
+      assert.ok(!isEarlier || (await this.#isPaused(machine)) !== false, 'the work of an earlier moment runs');
+      await this.#site.settle(machine.db.queues.resumeAll());
+    }
+    machine.protect(this.#settings);
   }
 
   async #drill(): Promise<void> {

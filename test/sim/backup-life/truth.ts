@@ -4,6 +4,7 @@ import { BackupFault } from '../../../client/backup/fault.ts';
 import type { Folder } from '../../../client/backup/folder.ts';
 import { inspectAll } from '../../../client/backup/inspect.ts';
 import { pickMoment } from '../../../client/backup/stream/pick.ts';
+import { featureOf } from '../../../client/keys/feature-keys.ts';
 import { entriesIn } from '../../unit/backup/scene.ts';
 
 /** Each transaction also writes the number of its state, so any mixture differs from the state that it names. */
@@ -40,7 +41,8 @@ export class Truth {
   }
 
   identify(entries: readonly { key: unknown; value: unknown }[]): State {
-    const rows = Object.fromEntries(entries.map(({ key, value }) => [String(key), value as number]));
+    const own = entries.filter(({ key }) => featureOf(key) === undefined);
+    const rows = Object.fromEntries(own.map(({ key, value }) => [String(key), value as number]));
     const state = this.states[rows.state ?? 0];
     assert.deepEqual(rows, state.rows, 'no database ever had this state');
     return state;

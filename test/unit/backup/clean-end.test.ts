@@ -34,7 +34,7 @@ async function marksIn(db: Database): Promise<unknown[]> {
 
 async function marksOfRestore(target: string, options = {}): Promise<unknown[]> {
   const db = await opened();
-  await db.restore(target, { drill: true, ...options });
+  await db.restore(target, { drill: true, pauseWork: false, ...options });
   return marksIn(db);
 }
 
@@ -109,8 +109,8 @@ it('an interrupted restore goes on as it has begun, although the series has gone
   const onProgress = ({ what }): void => {
     if (what === 'restoring') throw new Error('interrupted');
   };
-  await expect(copy.restore(backup.target, { drill: true, onProgress })).rejects.toThrow('interrupted');
+  await expect(copy.restore(backup.target, { drill: true, pauseWork: false, onProgress })).rejects.toThrow('interrupted');
   await opened({ backup });
-  await copy.restore(backup.target, { drill: true, run: 1 });
+  await copy.restore(backup.target, { drill: true, pauseWork: false, run: 1 });
   expect(await marksIn(copy)).toEqual(unmarked);
 });

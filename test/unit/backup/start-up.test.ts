@@ -207,14 +207,14 @@ it('a protected directory that has stayed empty gets what another machine has st
 it('a worker waits for the backup of its directory, and its job uses no attempt meanwhile', async () => {
   const { location, backup } = await protectedDirectory('working');
   const [db, writer] = [await opened(location), await opened(location, { backup })];
-  const mails = queue('mails', { maxAttempts: 1 });
+  const mails = queue('mails');
   await db.enqueue(mails, 0);
   const refused = Promise.withResolvers<void>();
   const handler = async (): Promise<void> => {
     await writer.close();
     await db.set('sent', true).finally(refused.resolve);
   };
-  const worker = db.work(mails, handler, { onError() {} });
+  const worker = db.work(mails, handler, { maxAttempts: 1, onError() {} });
   await refused.promise;
   await opened(location, { backup });
   await vi.waitUntil(() => db.get('sent'), 20_000);
@@ -250,10 +250,8 @@ it('a start with a wrong key while the store is down binds nothing, and the dire
 it('the node notes the clock of a start without a backup, and the next run stores that', async () => {
   const backup = { target: at('noted-series'), onError() {} };
   const notes = () => JSON.parse(fs.readFileSync(at('noted/n1/clock.json'), 'utf8'));
-  for (const options of [{ backup }, {}]) {
-    const db = await opened(at('noted'), options);
-    await db.add('a', 1).then(() => db.close());
-  }
+  await opened(at('noted'), { backup }).then((db) => db.add('a', 1).then(() => db.close()));
+  await (await opened(at('noted'))).close();
   const [note] = notes();
   await (await opened(at('noted'), { backup })).close();
   const { start } = await (await Catalog.of(new DiskFolder(backup.target))).head();

@@ -227,7 +227,7 @@ it('tolerates two writers, and prunes only what the oldest backup does not need'
     expect(segments()).toEqual([]);
   }));
 
-it('has the users of each moment, or says that it may not read them', () =>
+it('has the users of each moment', () =>
   inCluster(
     async ({ db, raw, cluster, sleep, date }) => {
       const { series } = store();
