@@ -3,7 +3,9 @@ import { prefixesKey } from '../formats/ledger/rows.ts';
 import { isSpaceRow, spaceIdOfRow, type SpaceRecords } from '../formats/space-record.ts';
 import { isDeepStrictEqual } from 'node:util';
 import type { Layout } from '../formats/blocks/leaves.ts';
-import { settingsKeyOf } from '../jobs/queue/rows/general-pause.ts';
+import { workFeatures } from '../jobs/queue/rows/general-pause.ts';
+import { featurePrefix } from '../keys/feature-keys.ts';
+import { select } from '../ranges/selector.ts';
 import { isInHoldRange } from '../wire/placement/hold-range.ts';
 import { BackupFault, damaged } from './fault.ts';
 import { contentOf, type Folder } from './folder.ts';
@@ -28,6 +30,11 @@ import { Sorter } from './restore/sorter.ts';
 
 export const isRowFile = (name: string): boolean => segmentPattern.test(name) || blockFilePattern.test(name);
 
+/** The rows of queues, sagas and workflows, in key order. */
+export const workBounds: readonly Bounds[] = workFeatures.map(
+  (feature) => select({ startsWith: featurePrefix(feature) }, 1).range,
+);
+
 /** The kinds of rows that a restore treats specially. */
 export type Contents = Record<'hasLedger' | 'hasHolds' | 'hasWork', boolean> & { readonly spaceRecords: SpaceRecords };
 
@@ -41,7 +48,7 @@ export const noContents = (): Contents => ({
 export function noteContents(contents: Contents, rows: readonly Row[]): void {
   contents.hasLedger ||= rows.some(({ key }) => key === prefixesKey);
   contents.hasHolds ||= rows.some(({ key }) => isInHoldRange(key));
-  contents.hasWork ||= rows.some(({ key }) => settingsKeyOf(key) !== undefined);
+  contents.hasWork ||= rows.some(({ key }) => workBounds.some(({ from, to }) => key >= from && key < to));
   for (const { key, value } of rows)
     if (value !== null && isSpaceRow(key)) contents.spaceRecords.set(spaceIdOfRow(key), Uint8Array.from(value));
 }

@@ -4,18 +4,16 @@
  */
 import type { Router } from '../../connection/routing.ts';
 import { levelOfClosedRestores } from '../../formats/blocks/loading-mark.ts';
-import { featurePrefix } from '../../keys/feature-keys.ts';
 import {
   isInGeneralPause,
   settingsKeyOf,
   withGeneralPause,
-  workFeatures,
 } from '../../jobs/queue/rows/general-pause.ts';
 import type { Settings } from '../../jobs/queue/rows/rows.ts';
 import { decodeKey, encodeKey } from '../../keys/keys.ts';
-import { select } from '../../ranges/selector.ts';
 import type { Key, Value } from '../../wire/messages/transaction.ts';
 import { decodeValue, encodeValue } from '../../wire/values/values.ts';
+import { workBounds } from '../backup.ts';
 import type { RawCluster } from '../cluster.ts';
 import { BackupFault } from '../fault.ts';
 import { loadStateOf } from '../load/close.ts';
@@ -32,11 +30,6 @@ export const pauseNote = (count: number): string =>
 export function warnOfPause({ environment }: Router, count: number): void {
   environment.warn?.(`The restore is a drill, or of an earlier moment. ${pauseNote(count)}`, 'DTP_WORK_PAUSED');
 }
-
-/** In key order. */
-export const workBounds: readonly Bounds[] = workFeatures.map(
-  (feature) => select({ startsWith: featurePrefix(feature) }, 1).range,
-);
 
 export async function isPauseRequested(cluster: RawCluster): Promise<boolean> {
   const { all } = await readRecords(cluster, '');
