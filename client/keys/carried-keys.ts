@@ -1,15 +1,21 @@
 /** Typed keys in what a job, saga or run stores. A mark keeps them apart from plain arrays, and `spaceOf` finds their definition again. */
 import { types } from 'node:util';
+import { DtpError } from '../wire/errors.ts';
 import { tryOr } from '../wire/try-or.ts';
 import { definitionOf, KeyMark } from '../wire/values/value-types.ts';
 import { decodeValue, encodeMarked, encodeValue } from '../wire/values/values.ts';
 import { isPlainObject } from './indexes.ts';
 import type { Key } from './keys.ts';
 import type { Validator } from './schema.ts';
-import { isOfTable, spaceOf } from './space.ts';
+import { isOfTable, isWholeSpace, spaceOf } from './space.ts';
 
 function markOf(array: readonly unknown[]): KeyMark | undefined {
   const space = spaceOf(array as Key);
+  if (isWholeSpace(array as Key))
+    throw new DtpError(
+      'value-unsupported',
+      `A stored ${space?.name}.all() would not select the families. Call it where it is used.`,
+    );
   // A process that lacks the space passes the mark on.
   if (space === undefined) return (array as { [definitionOf]?: KeyMark })[definitionOf];
   return (space.versioning ?? space.validator) !== undefined || isOfTable(space) ? KeyMark.needsSpace : KeyMark.typed;

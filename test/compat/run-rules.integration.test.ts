@@ -51,6 +51,15 @@ const programs = {
       await wf.step('second', call());
       if (!again) await wf.restart(true);
     },
+  'updates a row that arrives later':
+    ({ call, db }) =>
+    async (wf) => {
+      await wf.step('hold', call());
+      await wf.step(
+        'mark',
+        call(({ attempt }) => (attempt < 3 ? db.update('order', {}) : undefined)),
+      );
+    },
   'has parallel branches':
     ({ call, all }) =>
     (wf) =>
@@ -60,6 +69,10 @@ const sagas = {
   'loses ten answers': ({ call }) => [
     { name: 'hold', action: call(), compensate: call() },
     { name: 'charge', action: call(lost), compensate: call() },
+  ],
+  'updates a row that arrives later': ({ call, db }) => [
+    { name: 'hold', action: call() },
+    { name: 'mark', action: call(({ attempt }) => (attempt < 3 ? db.update('order', {}) : undefined)) },
   ],
 };
 
@@ -72,10 +85,11 @@ async function outcomeOf(kind, program, next, limit = Infinity, isCutOff = false
     const call = (then) => async (step) => {
       calls.add(`${step.id} ${step.idempotencyKey}`);
       await onCall();
-      return then?.();
+      return then?.(step);
     };
     const tools = {
       call,
+      db,
       undone: () => ({ undo: call() }),
       refuse: () => Promise.reject(new dtp.PermanentError('full')),
       all: (wf, branches) => wf.all?.(branches) ?? Promise.all(branches.map((branch) => branch())),
@@ -180,3 +194,23 @@ it.each(['answers', 'is skipped'])('keeps 0.7.0 from giving up a current saga, u
     expect(await oldDb.sagaResult('s', 'r')).toEqual({ status: 'completed', results: { charge: end } });
   }),
 );
+
+it('keeps 0.7.0 from beginning an action of a current saga that it could give up', () =>
+  scenario(async ({ cluster, db, sleep, until }) => {
+    const oldDb = await oldClient.connect(cluster);
+    const actions = [];
+    const definition = (dtp, hold) =>
+      dtp.saga('s', [
+        { name: 'hold', action: hold },
+        { name: 'charge', action: () => void actions.push(dtp === old ? 'old' : 'current'), compensate() {} },
+      ]);
+    let stopped;
+    const own = definition(current, () => void (stopped = first.stop()));
+    await db.transaction((tx) => tx.startSaga(own, null, { id: 'r' }));
+    const first = db.runSaga(own, settings);
+    await until(() => stopped !== undefined).then(() => stopped);
+    const second = oldDb.runSaga(definition(old, lost), settings);
+    await sleep(3_000).then(() => second.stop());
+    db.runSaga(own, settings);
+    expect([(await oldDb.sagaResult('s', 'r')).status, actions]).toEqual(['completed', ['current']]);
+  }));

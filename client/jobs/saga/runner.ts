@@ -256,7 +256,8 @@ function store(tx: Transaction, { db, saga, id, before }: Current, state: SagaSt
   if (step >= 0 && step < steps.length) {
     const job = tx.enqueue(queueOf(saga.name), id);
     const after = { ...state, ...(possibleUndos && { possibleUndos }), job, failures: 0, lastError: null };
-    return writeState(tx, saga.name, id, { before, after });
+    const next = currentStep(saga, after);
+    return writeState(tx, saga.name, id, { before, after: next && needsResult(next, after) ? fenced(after) : after });
   }
   const doubts = {
     ...(state.wasRestored && { restored: true as const }),
@@ -287,12 +288,17 @@ const needsResult = (step: SagaStep<unknown>, { isStrict, cause, aborted }: Saga
 
 /** An action that has run out of attempts starts the compensation, unless that needs its outcome. A compensation is retried forever. */
 function policyOf(db: Handle, saga: AnySaga, chosen: SchemaWorkOptions): FailurePolicy {
-  return async (tx, failure, settings) => {
-    const { envelope, error, kind } = failure;
+  return async (tx, given, settings) => {
+    const { envelope, error } = given;
     const id = decodeValue(envelope.body) as string;
     const stored = await tx.get<SagaState | undefined>(stateKey(saga.name, id));
     if (stored === undefined) return 'drop';
     const state = loaded(stored);
+    const failure: Failure =
+      given.isOfData === true && given.kind === 'final' && state.isStrict !== true
+        ? { ...given, kind: 'counted' }
+        : given;
+    const { kind } = failure;
     const step = currentStep(saga, state);
     const maxAttempts = step?.maxAttempts ?? settings.maxAttempts;
     const mustCompensate =

@@ -313,15 +313,17 @@ export async function finish(
       codeField(outcome),
     );
   }
+  const hasEffects = replay?.hasEffects === true || run.hadEffects === true;
   if (outcome.kind === 'completed') {
     const result = decodeValue(outcome.value);
     // The undos of a completed child never run.
-    const forParent = replay?.hasEffects === true ? { isUnsettled: true } : {};
+    const forParent = hasEffects ? { isUnsettled: true } : {};
     return endRun(tx, rows, run, { status: 'completed', result, ...(run.cancel && { cancelled: true }) }, forParent);
   }
   const next = {
     ...run,
     ...storedRules(log.rules, definition.version),
+    ...(hasEffects && run.parent !== undefined && { hadEffects: true as const }),
     round: run.round + 1,
     length: 0,
     open: {},

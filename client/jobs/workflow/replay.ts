@@ -31,6 +31,8 @@ export interface Pending extends Request {
   cancelled?: 'before' | 'during' | undefined;
   /** The row of the cancellation says that no attempt was under way. */
   wasIdle?: boolean;
+  /** For a receive, once a request that was made with it has failed: the open steps that handle the failure. */
+  handlers?: Set<string>;
 }
 
 export type Outcome =
@@ -88,6 +90,9 @@ function isUnsettled({ kind, undo, cancelled }: Pending, row: LogRow): boolean {
 
 /** Whether it is a `sleep` or `receive` in a branch that has lost. */
 export const isLostWait = ({ fn, child, branch }: Pending): boolean => (fn ?? child) === undefined && isLoser(branch);
+
+/** `Promise.all` may have given the receive up, so it takes no signal until the function can be waiting for nothing else. */
+export const isHeld = ({ handlers }: Pending): boolean => handlers !== undefined && handlers.size > 0;
 
 /** A transaction's writes are lost with the original database. A child has steps of its own. */
 const mayNeedUndo = ({ kind, undo }: Request): boolean => kind === 'call' || (kind === 'step' && undo !== undefined);
@@ -339,10 +344,13 @@ export class Replay implements Requests {
         `A run may have ${runningSteps} steps and ${waits} waits or children at once. Await them in smaller groups.`,
       );
     const branch = currentBranch();
-    for (const receive of this.#receives)
-      if (this.#mayTakeSignal(receive) && follows({ branch, turn: this.names.turn }, receive))
-        throw openReceiveError(receive, `goes on to ${labelOf(request)}`);
+    const passed = [...this.#receives].filter(
+      (receive) => this.#mayTakeSignal(receive) && follows({ branch, turn: this.names.turn }, receive),
+    );
+    const open = passed.find(({ handlers }) => handlers === undefined || request.fn === undefined);
+    if (open !== undefined) throw openReceiveError(open, `goes on to ${labelOf(request)}`);
     const named = { ...request, ...this.names.next(request, this.#rules.isStrict ? branch?.names : undefined) };
+    for (const { handlers } of passed) handlers?.add(labelOf(named));
     // A step that has begun keeps its key, whatever code has begun it.
     const record = this.#open[labelOf(named)];
     return record === undefined || record.keyName === named.keyName ? named : { ...named, keyName: record.keyName };
@@ -397,6 +405,11 @@ export class Replay implements Requests {
     const { kind, name, undo, timeoutMs, cancelled, context } = step;
     this.pending.delete(step.label);
     this.#receives.delete(step);
+    for (const receive of this.#receives) {
+      receive.handlers?.delete(step.label);
+      if (row.error !== undefined && receive.turn === step.turn && receive.branch === step.branch)
+        receive.handlers ??= new Set();
+    }
     if (row.keyName === undefined && step.branch?.names !== undefined) step.branch.names.call.isPlain = true;
     this.names.beginTurn(step.turn, this.pending.size === 0);
     if (step.fn !== undefined) this.#used.steps--;

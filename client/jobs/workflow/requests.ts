@@ -239,13 +239,28 @@ const directCancelsMax = 100;
 /** By attempt. */
 const directCancels = new WeakMap<object, number>();
 
+/** A role for the parent alone leaves the children to the parent's worker. */
+async function mayRead(tx: Transaction, rows: RunRows): Promise<boolean> {
+  try {
+    await rows.read(tx);
+    return true;
+  } catch (error) {
+    if (error instanceof DtpError && error.code === 'not-allowed') return false;
+    throw error;
+  }
+}
+
 /** The parent's worker may be busy or absent, and its children would begin further steps meanwhile. */
 async function cancelWithChildren(tx: Transaction, rows: RunRows, run: Run): Promise<void> {
   const used = directCancels.get(tx.attempt()) ?? 0;
-  const calls = Object.entries(run.open)
+  const wanted = Object.entries(run.open)
     .filter(([, { directCancel, isChildCancelled }]) => directCancel === 'wanted' && isChildCancelled !== true)
     .slice(0, directCancelsMax - used);
-  directCancels.set(tx.attempt(), used + calls.length);
+  directCancels.set(tx.attempt(), used + wanted.length);
+  const allowed = await Promise.all(
+    wanted.map(([, { child }]) => mayRead(tx, new RunRows(rows.router, child as RunName))),
+  );
+  const calls = wanted.filter((_, i) => allowed[i]);
   const open = { ...run.open };
   for (const [label, call] of calls) open[label] = { ...call, isChildCancelled: true, directCancel: 'done' };
   requestCancel(tx, rows, { ...run, open });

@@ -183,6 +183,8 @@ export interface Run {
   readonly cancel?: 'requested' | 'logged';
   /** Nobody has asked for the cancellation: it comes from the failure of a run above this one. */
   readonly hasParentFailed?: boolean;
+  /** A round before `wf.restart` had steps with undos. */
+  readonly hadEffects?: true;
   readonly isCompensating?: true;
   /** It or what started it comes from a backup. Nothing shows how far the original got, so the mark stays. */
   readonly wasRestored?: true;

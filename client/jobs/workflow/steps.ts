@@ -22,6 +22,7 @@ import { Superseded, type Change, type Changer, type Log } from './log.ts';
 import { owesUndo, type Pending } from './replay.ts';
 import { encodeLimited, identityOfRun, labelOf, nameFields, RunRows } from './rows.ts';
 import type { Ending, LogRow, OpenStep, Run } from './rows.ts';
+import type { Rules } from './rules.ts';
 import { inPart } from './scope.ts';
 import { dueAfter } from './time.ts';
 import { cancelledText, codeField, type WorkflowStep } from './workflow.ts';
@@ -109,7 +110,11 @@ export const backoffOf = (consumer: Consumer, { backoffMs, backoffMaxMs }: StepS
 /** A step that asks for a longer delay is waiting, and not just being retried. */
 export const longestRetryMs = ({ backoffMaxMs }: StepSettings): number => Math.max(backoffMaxMs, backoffMaxMsDefault);
 
-function kindOf(error: unknown, step: Pending, verdict: Verdict['kind']): FailureKind {
+/** The refusals that end a step also without strict rules. */
+const isPlainRefusal = ({ code, details }: DtpError): boolean =>
+  code === 'bound-crossed' || code === 'unique-violation' || details['run'] !== undefined;
+
+function kindOf(error: unknown, step: Pending, verdict: Verdict['kind'], { isStrict }: Rules): FailureKind {
   if (isA(error, PermanentError)) return 'final';
   const kind = errorKindOf(error);
   // A participant's refusal of the program's settings needs a correction, however long that takes.
@@ -117,7 +122,7 @@ function kindOf(error: unknown, step: Pending, verdict: Verdict['kind']): Failur
   if (kind === 'unready') return 'postponed';
   if (verdict !== undefined) return verdict === 'job' ? 'counted' : 'postponed';
   if (isA(error, DtpError)) {
-    if (kind === 'refusal') return 'final';
+    if (kind === 'refusal') return isStrict || isPlainRefusal(error) ? 'final' : 'counted';
     if (kind === 'access') return 'bug';
     const isOwnTimeout = error.code === 'deadline-exceeded' && step.timeoutMs !== undefined;
     return step.kind === 'transaction' && isTransient(error) && !isOwnTimeout ? 'postponed' : 'counted';
@@ -191,7 +196,7 @@ export class StepAttempt {
     const isClusterDown = this.#step.kind !== 'transaction' && (await isClusterTimeout(consumer, error));
     return this.#failure(
       error,
-      kindOf(error, this.#step, isClusterDown ? 'outage' : verdict.kind),
+      kindOf(error, this.#step, isClusterDown ? 'outage' : verdict.kind, this.#log.rules),
       verdict.lastFailure,
     );
   }

@@ -6,7 +6,7 @@ import { marksOf, startIdentityOf } from '../queue/rows/repetition.ts';
 import { checkFields } from '../queue/unknown-fields.ts';
 import type { Transaction } from '../../transaction-api.ts';
 import type { Change, Log } from './log.ts';
-import type { Pending, Replay } from './replay.ts';
+import { isHeld, type Pending, type Replay } from './replay.ts';
 import { cancelChild, createIfFree, createRun, encodeSignal, requestCancel, type NewRun } from './requests.ts';
 import {
   childChannelOf,
@@ -33,8 +33,8 @@ export interface Action {
   readonly precedesSteps?: boolean;
 }
 
-export const channelsOf = ({ child, channels = [], label }: Pending): readonly string[] =>
-  child === undefined ? channels : [childChannelOf(label)];
+export const channelsOf = (step: Pending): readonly string[] =>
+  step.child !== undefined ? [childChannelOf(step.label)] : isHeld(step) ? [] : (step.channels ?? []);
 
 interface Arrival {
   readonly step: Pending;
@@ -82,6 +82,7 @@ export class Waits {
   msUntil(step: Pending, run = this.#log.run): number {
     const { clock } = this.#log.consumer;
     const open = run.open[step.label];
+    if (isHeld(step)) return Infinity;
     if (open?.due === undefined)
       return step.delayMs === 0 || (step.fn !== undefined && open?.awaitsOperator !== true) ? 0 : Infinity;
     if ('runAt' in open.due) return open.due.runAt - clock.calendarMs;

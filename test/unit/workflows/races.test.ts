@@ -214,3 +214,45 @@ it.each(['race', 'all'])('wf.%s refuses promises in place of functions', (method
     expect((await reaches('stuck')).error).toContain('an array of functions');
   }),
 );
+
+it.each([
+  ['a cleanup', (wf, both, handle) => both.finally(() => wf.cleanup(handle))],
+  ['a catch', (_wf, both, handle) => both.catch((error) => handle().then(raise(error)))],
+])('lets %s handle a step that fails beside a receive, which takes no signal meanwhile', (_name, around) =>
+  withRun(async ({ db, launch, send, sleep, result }) => {
+    const seen = [];
+    const order = async (wf) => {
+      await wf.step('charge', () => {}, { undo: () => seen.push('refund') });
+      const mail = async ({ attempt }) => {
+        if (attempt === 1) await send('paid', 1).then(raise(new Error('no answer')));
+        await sleep(500);
+        seen.push((await db.workflows.get('w', 'r')).unreadSignals);
+      };
+      const both = Promise.all([wf.receive('paid'), wf.step('pack', raise(new PermanentError('no')))]);
+      await around(wf, both, () => wf.step('mail', mail));
+    };
+    await launch(workflow('w', order));
+    expect([await result(), seen]).toEqual([compensated('no'), [1, 'refund']]);
+  }),
+);
+
+it('gives the receive its signal once the steps that handle a failure beside it have ended', () =>
+  withRun(async ({ launch, send, result }) => {
+    const pack = (wf) =>
+      wf
+        .step('pack', raise(new PermanentError('no')))
+        .catch(() => wf.step('repack', () => send('paid', 1).then(() => 2)));
+    await launch(workflow('w', (wf) => Promise.all([wf.receive('paid'), pack(wf)])));
+    expect(await result()).toEqual(completed([1, 2]));
+  }));
+
+it('is stuck if it waits again after a race that a failure has won', () =>
+  withRun(async ({ launch, reaches }) => {
+    const again = async (wf) => {
+      await Promise.race([wf.receive('paid'), wf.step('ask', raise(new PermanentError('no')))]).catch(() => {});
+      await wf.step('remind', () => {});
+      return wf.receive('paid');
+    };
+    await launch(workflow('w', again));
+    expect((await reaches('stuck')).error).toContain('wf.race');
+  }));

@@ -1,6 +1,6 @@
 /** A run that compensates has undone each step that may have taken effect, or names it. */
 import { describe, expect, it } from 'vitest';
-import { PermanentError, queue, RetryLater, workflow } from '../../../client/index.ts';
+import { featurePrefix, PermanentError, queue, RetryLater, workflow } from '../../../client/index.ts';
 import { compensated, completed, dayMs, raise, warningsOf, withRun } from './helpers.ts';
 
 const lost = raise(new Error('no answer'));
@@ -200,3 +200,27 @@ it.each([
     expect(calls).toBe(expected);
   }),
 );
+
+it('is stuck at a child that had a step with an undo before it restarted', () =>
+  withRun(async ({ launch, work, reaches }) => {
+    const child = workflow('child', async (wf, hasPaid) => {
+      if (!hasPaid) await wf.step('charge', () => {}, { undo() {} }).then(() => wf.restart(true));
+    });
+    work(child);
+    await launch(workflow('w', (wf) => wf.call('pay', child, false).then(raise(new PermanentError('no')))));
+    expect((await reaches('stuck')).error).toContain('Give that wf.call an undo');
+  }));
+
+it('lets a role for the parent alone cancel it, and its child', () => {
+  const own = [featurePrefix('workflow', 'w')];
+  return withRun(
+    async ({ db, cluster, launch, work, reaches, result }) => {
+      work(workflow('child', (wf) => wf.receive('never')));
+      await launch(workflow('w', (wf) => wf.call('pay', 'child', null, { id: 'c' })));
+      await reaches('waiting');
+      await (await cluster.connect({ user: 'web' })).transaction((tx) => tx.cancelWorkflow('w', 'r'));
+      expect([await result(), await db.workflowResult('child', 'c')]).toEqual([compensated(), compensated()]);
+    },
+    { roles: { web: { read: own, write: own } }, users: { web: ['web'] } },
+  );
+});

@@ -117,3 +117,6 @@ describe.each([
     expect(contentOf(encodeWithKeys(value))).toBe(contentOf(encodeValue(value)));
   });
 });
+
+it('refuses a selector of a whole space, which would come back without its families', () =>
+  expect(() => encodeWithKeys({ rows: parcel.all() })).toThrow('parcel.all()'));
