@@ -37,6 +37,8 @@ export interface Manifest {
   readonly written: { values: number; deletions: number; files: number; bytes: number };
   /** Whether users and roles are included. */
   readonly access: 'included' | 'none' | 'not-allowed';
+  /** Outside a series: it was taken of a chosen earlier moment. */
+  readonly isOfPast?: true | undefined;
   /** The run whose changes apply to this backup. */
   readonly run?: string | undefined;
   /** In a series: the store's time when the backup began. Retention does not depend on the database's clock. */

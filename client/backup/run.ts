@@ -80,7 +80,8 @@ async function backUpAlone(job: Job, { at, format, since: location }: RunOptions
   return job.connect(target.signal, async (cluster, onProgress) => {
     await checkEncryption(cluster, job);
     await folder.discardMismatchedDraft();
-    const labels = { settings: await readSettings(target.options.dataDirectory) };
+    const isOfPast = at !== undefined;
+    const labels = { settings: await readSettings(target.options.dataDirectory), ...(isOfPast && { isOfPast }) };
     const backup = await takeBackup(cluster, folder, {
       since,
       at,
@@ -160,6 +161,7 @@ export function addToSeries(outer: Job, options: AddOptions & { run?: string }):
         ...{ at, keep, keepForMs, fullEvery, format, isOwner, onProgress, onNote },
         labels: { run, storeMs: target.storeMs, settings: await readSettings(target.options.dataDirectory) },
         withoutAccess: target.options.withoutAccess,
+        onAccess: target.options.onAccess,
         recordsDraft: !folder.isRemote && run === undefined,
         mayBuildOn: (base) => mayBuildOn(job, base),
         beforePruning: async (backup) => {

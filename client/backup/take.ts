@@ -33,15 +33,16 @@ import { readSealed, readSegments, writeSealed } from './segments.ts';
 import { withUploads } from './uploads.ts';
 import { RowIndex } from './format2/row-index.ts';
 import { namePattern } from './series-names.ts';
+import type { TargetOptions } from './target.ts';
 
-export interface TakeOptions extends CopyOptions {
+export type AccessOptions = Pick<TargetOptions, 'withoutAccess' | 'onAccess'>;
+
+export interface TakeOptions extends CopyOptions, AccessOptions {
   readonly since?: Backup | undefined;
   readonly at?: Version | Date | undefined;
   /** Defaults to the base's format, or else to the newest that the cluster supports. */
   readonly format?: BackupFormat | undefined;
-  readonly labels?: Pick<Manifest, 'run' | 'storeMs' | 'settings'>;
-  /** Leaves out the users and roles. */
-  readonly withoutAccess?: boolean | undefined;
+  readonly labels?: Pick<Manifest, 'run' | 'storeMs' | 'settings' | 'isOfPast'>;
   /** Lets only this database resume the backup, at the cost of a write. */
   readonly recordsDraft?: boolean;
   /** Receives notices for the operator that are not errors. */
@@ -199,14 +200,19 @@ async function begin(
 /** The users and roles, or why the backup has none. Rejects if it would lack them unasked. */
 export async function accessToStore(
   cluster: RawCluster,
-  { withoutAccess = false }: Pick<TakeOptions, 'withoutAccess'>,
+  options: AccessOptions,
 ): Promise<Uint8Array | 'none' | 'not-allowed'> {
   if (!(await cluster.mayHaveUsers())) return 'none';
-  const access = withoutAccess ? 'not-allowed' : await cluster.readAccess();
+  const access = options.withoutAccess === true ? 'not-allowed' : await cluster.readAccess();
   if (access !== 'not-allowed') return access;
   if (!(await cluster.hasUsers())) return 'none';
-  if (withoutAccess) return access;
-  throw accessRefusal();
+  if (options.withoutAccess !== true) denyAccess(options);
+  return access;
+}
+
+export function denyAccess({ onAccess }: AccessOptions): void {
+  if (onAccess === undefined) throw accessRefusal();
+  onAccess(true);
 }
 
 async function formatFor(cluster: RawCluster, { since, format }: TakeOptions): Promise<BackupFormat> {

@@ -33,6 +33,8 @@ export interface TargetOptions extends LocalOptions {
   readonly unencrypted?: boolean | undefined;
   /** New backups leave out the users and roles. */
   readonly withoutAccess?: boolean | undefined;
+  /** Hears whether the users could not be read, in place of a refusal. */
+  readonly onAccess?: ((isDenied: boolean) => void) | undefined;
   /** Creates a temporary directory, which the caller removes. */
   readonly makeScratch: () => string;
   /** A simulation replaces these. */
@@ -62,6 +64,12 @@ export interface Remote {
   readonly fence?: () => Promise<void>;
   readonly occupancy?: Map<string, boolean>;
   readonly downloads?: DownloadCache;
+}
+
+/** It names the same series from any working directory. */
+export function locationOf(given: string): string {
+  const url = parseS3Url(given);
+  return url === null ? resolve(given) : `s3://${url.bucket}/${url.prefix}`;
 }
 
 export class Target {
@@ -203,6 +211,12 @@ export class Target {
       if (lock.warning !== undefined) onNote?.(lock.warning);
       return work(this.#with(remote, inner.signal, { ...this.#locks, [kind]: lock }));
     }).finally(() => lock?.release());
+  }
+
+  reportingAccess(onAccess: TargetOptions['onAccess']): Target {
+    const target = new Target(this.path, this.remote, { ...this.options, signal: this.signal, onAccess });
+    target.#locks = this.#locks;
+    return target;
   }
 
   #with(remote: Remote | null, signal: AbortSignal, locks: Partial<Record<Lock, DirectoryLock>>): Target {

@@ -55,16 +55,27 @@ const mysql = {
   /** Within those states. */
   rejections: new Set([
     // Values: missing, of a wrong type, character set or time zone, or against a view's or a table's check.
-    ...[1210, 1298, 1300, 1364, 1366, 1369, 1411, 1423, 1525, 1882, 1906, 3105, 3751, 3752, 3819, 3854, 3988, 4078, 4079],
+    ...[
+      1210, 1298, 1300, 1364, 1366, 1369, 1411, 1423, 1525, 1882, 1906, 3105, 3751, 3752, 3819, 3854, 3988, 4078, 4079,
+    ],
     // Collations and partitions.
     ...[1267, 1270, 1271, 1273, 1526, 1591, 1735, 1747, 1748, 3995],
     // Statements that cannot run as they are written.
-    ...[1093, 1096, 1111, 1137, 1175, 1191, 1193, 1214, 1221, 1228, 1229, 1238, 1283, 1288, 1295, 1345, 1347, 1348, 1356],
-    ...[1393, 1394, 1395, 1422, 1424, 1442, 1443, 1471, 1568, 1706, 3028, 3029, 3065],
+    ...[
+      1093, 1096, 1111, 1137, 1175, 1191, 1193, 1214, 1221, 1228, 1229, 1238, 1283, 1288, 1295, 1345, 1347, 1348, 1356,
+    ],
+    ...[1393, 1394, 1395, 1422, 1424, 1442, 1443, 1471, 1568, 1706, 3028, 3029, 3065, 4099, 4124, 4178],
     // Too large or too deep.
     ...[1038, 1116, 1117, 1153, 1197, 1301, 1390, 1436, 1456, 1473, 1705, 1713, 3008, 3170, 3636],
-    // Geometry, JSON, recursive queries, windows and regular expressions. The last span is MariaDB's JSON.
-    ...[span(3033, 3037), span(3140, 3158), span(3573, 3599), span(3684, 3700), span(4035, 4048)].flat(),
+    // Geometry, JSON, recursive queries, windows and regular expressions. The last two spans are MariaDB's.
+    ...[
+      span(3033, 3037),
+      span(3140, 3158),
+      span(3573, 3599),
+      span(3684, 3700),
+      span(4002, 4024),
+      span(4035, 4048),
+    ].flat(),
   ]),
   /** In other states: the end of AUTO_INCREMENT, missing privileges, a missing database or engine, and a table that its engine has lost. */
   exceptions: [167, 1044, 1049, 1142, 1143, 1227, 1286, 1370, 1932],
@@ -73,10 +84,13 @@ const mysql = {
 };
 
 function ofMysql({ errno = 0, sqlState = '' }: DriverError): Meaning {
-  if (errno === mysql.signal.errno || sqlState === mysql.signal.state || mysql.rejections.has(errno)) return 'rejection';
+  if (errno === mysql.signal.errno || sqlState === mysql.signal.state || mysql.rejections.has(errno))
+    return 'rejection';
   if (mysql.outages.includes(errno)) return 'outage';
   // An error before the login has no state.
-  return sqlState === '' || mysql.unclearStates.test(sqlState) || mysql.exceptions.includes(errno) ? 'unclear' : 'rejection';
+  return sqlState === '' || mysql.unclearStates.test(sqlState) || mysql.exceptions.includes(errno)
+    ? 'unclear'
+    : 'rejection';
 }
 
 /** Syntax or a missing table, size, a constraint, a type, misuse, an authorizer's refusal, and the number of parameters. */
@@ -104,13 +118,16 @@ const mongodb = {
   /** From here on, a number without a name marks one check of a command, such as that of coordinates. */
   firstLocation: 10_000,
   /** The server's own failures among those numbers. An error of a write has no `codeName` that would tell. */
-  failures: [10058, 10107, 11600, 11601, 11602, 12586, 12587, 13388, 13435, 13436, 14031, 46841, 56846, 91331, 10045600],
+  failures: [
+    10058, 10107, 11600, 11601, 11602, 12586, 12587, 13388, 13435, 13436, 14031, 46841, 56846, 91331, 10045600,
+  ],
 };
 
 function ofMongodb({ name, code, codeName = 'Location', errorLabels = [] }: DriverError): Meaning {
   if (errorLabels.includes('SystemOverloadedError')) return 'outage';
   if (name === 'MongoWriteConcernError' || errorLabels.length > 0 || typeof code !== 'number') return 'unclear';
-  const isLocation = code >= mongodb.firstLocation && codeName.startsWith('Location') && !mongodb.failures.includes(code);
+  const isLocation =
+    code >= mongodb.firstLocation && codeName.startsWith('Location') && !mongodb.failures.includes(code);
   return isLocation || mongodb.rejections.has(code) ? 'rejection' : 'unclear';
 }
 

@@ -3,7 +3,7 @@
  *
  * Tracking finds two mistakes: the use of a joined database's pool (pool-use.ts), and `db.set` in place of `tx.set`
  * (self-conflict.ts). Only an AsyncLocalStorage shows who makes a call. Entering one takes time, so a function is tracked only
- * if the process has a joined pool, or its transaction keeps failing.
+ * if the process has loaded a participant with a pool, or its transaction keeps failing.
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import type { EncodedKey } from '../keys/keys.ts';

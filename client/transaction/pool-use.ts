@@ -5,6 +5,9 @@
 import { DtpError } from '../wire/errors.ts';
 import { currentPoolUse, trackPools, type PoolUse } from './function-context.ts';
 
+// Only participants import this module. A pool may first become known inside a function.
+trackPools();
+
 const watches = new WeakMap<object, PoolWatch>();
 
 export class PoolWatch {
@@ -23,7 +26,6 @@ export class PoolWatch {
   private constructor(pool: object, method: string, owner: string) {
     this.#owner = owner;
     watches.set(pool, this);
-    trackPools();
     const lend = Reflect.get(pool, method) as (...args: unknown[]) => unknown;
     const value = (...args: unknown[]): unknown => {
       const refusal = this.#isExempt ? undefined : this.#used(currentPoolUse());
@@ -40,7 +42,7 @@ export class PoolWatch {
     const use = currentPoolUse();
     if (use?.isRunning !== true) return;
     (use.joined ??= new Set()).add(this);
-    const refusal = this.#check(use);
+    const refusal = this.#check(use, { hasUsedPool: true });
     if (refusal !== undefined) throw refusal;
   }
 
@@ -60,11 +62,12 @@ export class PoolWatch {
     return this.#check(use) ?? this.#used(use.outer);
   }
 
-  #check(use: PoolUse): DtpError | undefined {
+  /** `hasUsedPool`: the refusal has come too late for that query. */
+  #check(use: PoolUse, details: { hasUsedPool?: true } = {}): DtpError | undefined {
     if (use.joined?.has(this) !== true || use.used?.has(this) !== true) return undefined;
     const advice = 'Use the joined connection, or move the query out of the function.';
     const problem = `A function that called tx.join, or the handler of an xaService, also used the pool of ${this.#owner}.`;
     const message = `${problem} A write there commits alone, and again on each retry. ${advice}`;
-    return (use.refusal ??= new DtpError('invalid-argument', message, { advice }));
+    return (use.refusal ??= new DtpError('invalid-argument', message, { advice, ...details }));
   }
 }

@@ -30,9 +30,23 @@ function stampOf(directory: string): string {
   return `${ino} ${birthtimeNs}\n`;
 }
 
-const isMarked = (directory: string): boolean =>
-  existsSync(join(directory, backupsFile)) &&
-  attempt(() => readFileSync(join(directory, markFile), 'utf8') === stampOf(directory)) === true;
+/** The location of the series that protects the directory. The mark has it after the stamp. */
+function seriesOf(directory: string): string | undefined {
+  if (!existsSync(join(directory, backupsFile))) return undefined;
+  return attempt(() => {
+    const [mark, stamp] = [readFileSync(join(directory, markFile), 'utf8'), stampOf(directory)];
+    return mark.startsWith(stamp) ? mark.slice(stamp.length) : undefined;
+  });
+}
+
+const isMarked = (directory: string): boolean => seriesOf(directory) !== undefined;
+
+/** Why a command must not run a backup to this series. It would restore or take over the series, or keep writes from the right one. */
+export function seriesMismatch(directory: string, series: string): string | undefined {
+  if (!existsSync(join(directory, backupsFile))) return 'has no continuous backup';
+  const own = seriesOf(directory) ?? series;
+  return own === series ? undefined : `is backed up to ${own}`;
+}
 
 /** The node's side, as `Runtime.watchBackup`. `open` connects after it has set the mark, so a new client is the time to look for that. */
 export function backupWatchOf(directory: string): () => () => boolean {
@@ -63,11 +77,15 @@ export function withProtection(attachment: Attachment, directory: string, hasBac
   const detach = attachment.detach.bind(attachment);
   return Object.assign(attachment, {
     detach: () => detach().finally(releaseAll),
-    async protect() {
+    async protect(series) {
       await share(backups, releases);
-      if (!isMarked(directory)) attempt(() => replaceFile(join(directory, markFile), stampOf(directory)));
+      if (seriesOf(directory) !== series)
+        attempt(() => replaceFile(join(directory, markFile), stampOf(directory) + series));
     },
-    admitWrites: () => (existsSync(backups) ? share(backups, releases) : Promise.resolve(undefined)),
+    admitWrites(series) {
+      const isOwn = series === undefined ? existsSync(backups) : seriesMismatch(directory, series) === undefined;
+      return isOwn ? share(backups, releases) : Promise.resolve(undefined);
+    },
     retireBackup() {
       const lock = attempt(() => lockFile(backups));
       // A running backup is not retired.

@@ -88,7 +88,11 @@ it('other processes write to a protected directory only beside its backup, until
   await first.close();
   expect(await write()).toContain('not-running');
   expect((await dtp('set', 'b', '1')).stderr).toContain('--backup');
-  expect(await dtp('set', 'b', '2', '--backup', target)).toMatchObject({ code: 0, stderr: '' });
+  expect((await dtp('set', 'b', '1', '--backup', 'seires')).stderr).toContain(`is backed up to ${target}`);
+  const elsewhere = await runDtp(['set', 'b', '1', '--data', 'typo', '--backup', target], directory);
+  expect(elsewhere.stderr).toContain('has no continuous backup');
+  expect(await dtp('restore-cluster', target, '--drill', '--backup', target)).toMatchObject({ code: 64 });
+  expect(await dtp('set', 'b', '2', '--backup', 'series')).toMatchObject({ code: 0, stderr: '' });
   await using copy = await open(':memory:');
   await copy.restore(target, { requireCleanEnd: true });
   expect(await copy.getMany(['a', 'b'])).toEqual([1, 2]);
@@ -98,6 +102,9 @@ it('other processes write to a protected directory only beside its backup, until
   await expect(holder.set('c', 1)).rejects.toMatchObject({ details: { reason: 'not-running' } });
   expect(await dtp('set', 'c', '2', '--backup', target)).toMatchObject({ code: 0 });
   await expect(holder.set('c', 1)).rejects.toMatchObject({ details: { reason: 'not-running' } });
+  const other = await holder.backup(path.join(directory, 'other'), { continuous: true });
+  await expect(holder.set('c', 1)).rejects.toMatchObject({ details: { reason: 'not-running' } });
+  await other.stop();
   expect(await dtp('backup', '--retire')).toMatchObject({ code: 0 });
   await holder.set('c', 3);
   await (await withBackup()).close();

@@ -1,10 +1,13 @@
 /** Which failures of real databases use up the attempts of a job or step, also through ORMs. See "Outages" in docs/queues.md. */
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { createServer } from 'node:http';
 import os from 'node:os';
 import path from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { openSqlite } from '../../bench/participants/deciders.ts';
 import { open } from '../../client/index.ts';
+import { http, xaService } from '../../client/participants/http.ts';
 import { mysql } from '../../client/participants/mysql.ts';
 import { postgres } from '../../client/participants/postgres.ts';
 import { sqlite } from '../../client/participants/sqlite.ts';
@@ -47,10 +50,12 @@ const statements = {
     'INSERT INTO digest VALUES (1)': 'rejection',
     'FETCH missing': 'rejection',
     'VACUUM accounts': 'rejection',
-    'ALTER TABLE accounts ENABLE ROW LEVEL SECURITY; SET LOCAL ROLE pg_write_all_data; INSERT INTO accounts VALUES (1)': 'rejection',
+    'ALTER TABLE accounts ENABLE ROW LEVEL SECURITY; SET LOCAL ROLE pg_write_all_data; INSERT INTO accounts VALUES (1)':
+      'rejection',
     'SET LOCAL ROLE pg_read_all_data; DELETE FROM accounts': 'unclear',
     "CREATE SEQUENCE short MAXVALUE 2; SELECT nextval('short') FROM accounts": 'unclear',
-    'DEALLOCATE ALL; PREPARE star AS SELECT * FROM accounts; ALTER TABLE accounts ADD more int; EXECUTE star': 'unclear',
+    'DEALLOCATE ALL; PREPARE star AS SELECT * FROM accounts; ALTER TABLE accounts ADD more int; EXECUTE star':
+      'unclear',
     'SET TRANSACTION READ ONLY; DELETE FROM accounts': 'unclear',
     'SELECT pg_cancel_backend(pg_backend_pid()), pg_sleep(5)': 'unclear',
     'SELECT pg_terminate_backend(pg_backend_pid())': 'unclear',
@@ -68,6 +73,8 @@ const statements = {
     'SELECT * FROM accounts PARTITION (missing)': 'rejection',
     "SELECT * FROM authors WHERE MATCH (id) AGAINST ('ann')": 'rejection',
     'SELECT @@missing': 'rejection',
+    'WITH RECURSIVE a AS (SELECT * FROM a) SELECT * FROM a': 'rejection',
+    'SELECT rank() OVER missing FROM accounts': 'rejection',
     'DELETE FROM digest': 'rejection',
     "INSERT INTO authors (id) VALUES (JSON_EXTRACT('{', '$'))": 'rejection',
     "INSERT INTO authors (id) VALUES (STR_TO_DATE('never', '%Y'))": 'rejection',
@@ -102,9 +109,25 @@ it('waits while MariaDB has no room for a prepared statement', async () => {
   expect(await rowOf(async (tx) => (await tx.join(participant)).execute('SELECT ? AS unseen', [1]))).toBe('outage');
 });
 
-it('counts a use of the pool before the join, like one after it', async () => {
+it('does not repeat a job that has used the pool before the join', async () => {
   const { participant, pool } = await setUp('Kysely', 'postgres');
-  expect(await rowOf((tx) => pool.query('SELECT').then(() => tx.join(participant)))).toBe('rejection');
+  let uses = 0;
+  const book = (tx) => pool.query('SELECT').then(() => (uses++, tx.join(participant)));
+  expect([await counts(book, { maxAttempts: 10 }), uses]).toEqual([true, 1]);
+});
+
+it('takes a constraint in the handler of a service for a rejection', async () => {
+  const { participant } = await setUp('Kysely', 'postgres');
+  const token = 'secret';
+  const service = xaService(participant, (sql) => sql.query('INSERT INTO accounts (id) VALUES (10)'), {
+    token,
+    onError() {},
+  });
+  const server = createServer(service.listener).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  const shop = http(`http://127.0.0.1:${server.address().port}`, { name: 'shop', token });
+  expect(await rowOf(async (tx) => (await tx.join(shop)).call(null))).toBe('rejection');
 });
 
 it('waits for the lock of a table in MariaDB, as behind ALTER TABLE', async () => {

@@ -7,7 +7,7 @@ import type { RawCluster } from '../cluster.ts';
 import { BackupFault, TargetBusy } from '../fault.ts';
 import { checkRights, connectedTo, withLock, type Job } from '../run.ts';
 import { isTransient, type ScheduleOptions } from '../schedule.ts';
-import type { Target } from '../target.ts';
+import { locationOf, type Target } from '../target.ts';
 import { randomHex } from '../timing.ts';
 import { beginRun, type Run } from './begin.ts';
 import { Closing, closingPollMs, type ClosingOptions } from './closing.ts';
@@ -176,7 +176,8 @@ export class Continuous {
         const monitoring = monitor.run();
         // The backup of `open` protects nothing until that call has resolved.
         const { embedded } = cluster.calls.router.settings;
-        if (this.#options.isStartUp !== true && !this.#isStopping) this.#endAdmission = await embedded?.admitWrites?.();
+        if (this.#options.isStartUp !== true && !this.#isStopping)
+          this.#endAdmission = await embedded?.admitWrites?.(locationOf(target.path));
         try {
           await work(job, cluster, monitor);
         } finally {
@@ -221,9 +222,6 @@ export class Continuous {
   async #attempt(job: Job, cluster: RawCluster, monitor: Monitor): Promise<void> {
     const { target, onNote } = job;
     if (monitor.records?.isDrill === true) throw drillRefusal(target.path);
-    // Otherwise each attempt would leave a run without changes.
-    if (this.#last?.error instanceof BackupFault && this.#last.error.reason === 'access')
-      await checkRights(job, cluster);
     if (!(this.#last?.error instanceof TargetBusy || this.#last?.error instanceof StillBlank))
       await checkOwner(cluster, await readStanding(cluster, target.folder()), this.#options.isStartUp);
     await target.hold((held) => this.#own({ ...job, target: held }, cluster, monitor), {
@@ -278,7 +276,8 @@ export class Continuous {
 
   /** Keeps the lock through failures, so that no other database gets the series while this one lives. */
   async #own(job: Job, cluster: RawCluster, monitor: Monitor): Promise<void> {
-    const { target } = job;
+    // The start has checked the rights. If they are lost later, a refusal would lose the data as well as the users.
+    const target = job.target.reportingAccess((isDenied) => (monitor.lacksUsers = isDenied));
     try {
       for (;;) {
         await target

@@ -44,6 +44,8 @@ export class Monitor {
   isReporting = false;
   /** Why no run is going, if that will not pass by itself in a moment. */
   problem: string | undefined;
+  /** The stream goes on without the users and roles. */
+  lacksUsers = false;
   /** This process is stopping, and acknowledges no more writes. */
   isLeaving = false;
   /** Set while this process owns a series on S3. */
@@ -182,7 +184,8 @@ export class Monitor {
   /** Stores the lag and the writer's position in the database. Resolves to false if it cannot. */
   report(finding?: Pick<BackupRecord, 'contest'>, cluster = this.#cluster): Promise<boolean> {
     return this.#reports(async () => {
-      const { lagMs, isWriting, problem } = this;
+      const { lagMs, isWriting } = this;
+      const problem = this.#trouble;
       const { name, path, nowMs } = this.#target;
       const facts = this.#stream && { ...this.#stream.writer.nextFacts(), hasGap: this.#stream.hasGap };
       const words = { target: path.slice(-500), ...(problem !== undefined && { problem: problem.slice(0, 1_000) }) };
@@ -199,14 +202,22 @@ export class Monitor {
     });
   }
 
+  get #trouble(): string | undefined {
+    const advice = 'Give it a login with the role admin.';
+    return (
+      this.problem ??
+      (this.lacksUsers ? `The continuous backup cannot store the users and roles. ${advice}` : undefined)
+    );
+  }
+
   get #permit(): WritePermit | undefined {
     return this.records?.isDrill === true ? undefined : this.#options.permit();
   }
 
   get #state(): string {
     const { lagMsMax, isOpen } = this.#options;
-    const { lagMs, isWriting, awaitsKey, problem } = this;
-    return `${lagMs > lagMsMax} ${isWriting} ${awaitsKey} ${problem} ${this.#permit === undefined} ${isOpen()}`;
+    const { lagMs, isWriting, awaitsKey } = this;
+    return `${lagMs > lagMsMax} ${isWriting} ${awaitsKey} ${this.#trouble} ${this.#permit === undefined} ${isOpen()}`;
   }
 
   async #firstChange(line: string, since: Version | undefined, upTo: Version): Promise<Version | null> {
@@ -264,7 +275,7 @@ export class Monitor {
   #alert(): void {
     const { lagMs } = this;
     const { lagMsMax, onAlert, onHealthy } = this.#options;
-    const problem = this.isStandby ? undefined : this.problem;
+    const problem = this.isStandby ? undefined : this.#trouble;
     const isSevere = problem !== undefined || Math.min(lagMs, this.#target.nowMs - this.#beganMs) > lagMsMax + severeMs;
     // The first backup of a small database, or the start of a run, may take a few seconds.
     if (!isSevere && (lagMs <= lagMsMax || this.#stream === undefined)) {

@@ -74,7 +74,8 @@ async function pickFrom(catalog: Catalog, at: At | undefined, options: PickOptio
     const backup = await pickBackup(series, at);
     if (needsConfirmation)
       throw unconfirmedTime('A single backup has no second clock to confirm its time.', backup.manifest.instant);
-    const isEarlier = async (): Promise<boolean> => backup.folder.path !== series.path || isEarlierInSeries(backup);
+    const isEarlier = async (): Promise<boolean> =>
+      backup.manifest.isOfPast === true || backup.folder.path !== series.path || isEarlierInSeries(backup);
     return checked(Object.assign(backup, { isEarlier }), options);
   }
   const uptime = options.target?.options.uptime?.();

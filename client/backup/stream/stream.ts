@@ -66,6 +66,7 @@ export class Stream {
       uptime: job.target.options.uptime,
       fence: job.target.lease?.fence,
       withoutAccess: job.target.options.withoutAccess,
+      onAccess: job.target.options.onAccess,
     });
   }
 

@@ -7,10 +7,11 @@ import assert from 'node:assert';
 import { ticksPerMs } from '../../wire/instants.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
-import { accessRefusal, BackupFault, TargetFault } from '../fault.ts';
+import { BackupFault, TargetFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import { levelOfGuardedBackups } from '../level.ts';
 import type { Row } from '../rows.ts';
+import { denyAccess, type AccessOptions } from '../take.ts';
 import { bytesOf } from '../segments.ts';
 import { inTurns } from '../timing.ts';
 import { settingAt, type Uptime } from '../../wire/uptime.ts';
@@ -22,7 +23,7 @@ import { StreamFiles, type Header } from './files.ts';
 import type { Facts } from './records.ts';
 import { runsIn, type Heartbeat } from './runs.ts';
 
-export interface WriterOptions {
+export interface WriterOptions extends AccessOptions {
   /** Called for each chunk, so that the stream follows a change of keys. */
   readonly series: () => Folder;
   /** Stores `facts` in the database. Resolves to false if it cannot. */
@@ -30,7 +31,6 @@ export interface WriterOptions {
   /** Resolves if the writer still has the lock. */
   readonly fence?: (() => Promise<void>) | undefined;
   readonly uptime?: (() => Uptime) | undefined;
-  readonly withoutAccess?: boolean | undefined;
   readonly segmentBytes?: number;
   readonly chunkSegments?: number;
 }
@@ -196,12 +196,14 @@ export class StreamWriter {
     if (this.#usersVersion === null) return null;
     try {
       const users = await readUsers(this.#cluster);
+      this.#options.onAccess?.(false);
       return users.version > this.#usersVersion ? users : null;
     } catch (error) {
       if (!hasCode(error, 'not-allowed')) throw error;
-      if (await this.#cluster.hasUsers()) throw accessRefusal();
-      // The next backup is refused if there are users by then.
-      return (this.#usersVersion = null);
+      if (await this.#cluster.hasUsers()) denyAccess(this.#options);
+      // A backup that is taken meanwhile lacks them, so they are stored again.
+      this.#usersVersion = 0;
+      return null;
     }
   }
 

@@ -11,6 +11,7 @@ import type { Terminal } from '../output/terminal.ts';
 import { atOption, confirmedTimeOption, runOption } from './arguments.ts';
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
 import { endpointOption, targetAt } from './location.ts';
+import { InputError } from '../exit-codes.ts';
 
 interface Options extends ConnectionOptions {
   readonly at?: number | Date;
@@ -56,6 +57,8 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
   ).action(async (directory: string, options: Options) => {
     const { at, run, requireConfirmedTime, requireCleanEnd, drill, pauseWork, access = false, json = false } = options;
     const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
+    if (options.backup !== undefined)
+      throw new InputError('--backup would restore the newest state first. Leave it out.', 'usage');
     const target = await targetAt(directory, options);
     const existing = { ...options, createsData: false, timeout: Math.min(options.timeout, closingMs) };
     const ifExists = (work: (cluster: RawCluster) => Promise<void>): Promise<void> =>

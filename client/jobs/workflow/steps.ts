@@ -65,6 +65,8 @@ type FailureKind = 'counted' | 'final' | 'postponed' | 'bug' | 'unstorable';
 const stepChannel = tracingChannel<StepEvent, StepEvent>('dtp-cluster:step');
 export const backoffMaxMsDefault = 300_000;
 const stuckAfterAttempts = 3;
+/** An operator can retry such a step sooner, after its correction. */
+const unrepeatableMs = 86_400_000;
 /** A step that needs a result is stuck after this many attempts. Without strict rules, a failed run gives it up then. */
 export const outcomeAttempts = 10;
 
@@ -118,7 +120,7 @@ function kindOf(error: unknown, step: Pending, verdict: Verdict['kind'], { isStr
   if (isA(error, PermanentError)) return 'final';
   const kind = errorKindOf(error);
   // A participant's refusal of the program's settings needs a correction, however long that takes.
-  if (kind === 'mistake' || kind === 'outdated') return 'bug';
+  if (kind === 'mistake' || kind === 'unrepeatable' || kind === 'outdated') return 'bug';
   if (kind === 'unready') return 'postponed';
   if (verdict !== undefined) return verdict === 'job' ? 'counted' : 'postponed';
   if (isA(error, DtpError)) {
@@ -305,7 +307,7 @@ export class StepAttempt {
       backoffOf(consumer, this.#settings, record.attempts),
       kind === 'postponed' ? postponeMsMax : Infinity,
     );
-    const delayMs = awaitsOperator ? undefined : backoffMs;
+    const delayMs = awaitsOperator ? undefined : errorKindOf(thrown) === 'unrepeatable' ? unrepeatableMs : backoffMs;
     return this.#retry(
       {
         ...record,

@@ -170,9 +170,11 @@ it('an earlier moment is paused however it is chosen, and the newest state is no
   await db.backup(file('tuesday'), { since: file('monday') });
   const second = await db.backup(file('hourly'), { keep: 2 });
   await stream.stop();
+  await db.backup(file('rescue'), { at: earlier });
   const [base] = await listBackups(file('stream'));
 
   expect(await isPaused(file('stream'), { at: earlier })).toBe(true);
+  expect(await isPaused(file('rescue'))).toBe(true);
   expect(await isPaused(base.backup)).toBe(true);
   expect(await isPaused(file('hourly'), { at: earlier })).toBe(true);
   expect(await isPaused(first.backup)).toBe(true);

@@ -246,7 +246,7 @@ it('has the users of each moment', () =>
     { roles: { shop: { read: [[]] } }, users: { ann: ['shop'] } },
   ));
 
-it('a stream is refused while it cannot include the users, unless it is to leave them out', () =>
+it('a stream that cannot include the users is refused at its start, and later goes on with an alert', () =>
   inCluster(
     async ({ db, cluster, sleep }) => {
       const { series } = store();
@@ -263,14 +263,14 @@ it('a stream is refused while it cannot include the users, unless it is to leave
       const whole = await startStream(job, series);
       await db.access.setRole('backup', rights);
       await sleep(5_000);
-      const { runs } = await Catalog.of(series);
-      await sleep(20_000);
-      expect([whole.messages.join(), (await Catalog.of(series)).runs]).toEqual([
-        expect.stringContaining('admin right'),
-        runs,
-      ]);
+      const { version } = await db.set('b', 1);
+      await sleep(5_000);
+      expect(whole.messages.join()).toContain('cannot store the users');
+      expect((await db.status()).map(({ backup }) => backup.isBehind)).not.toContain(false);
+      expect((await pickMoment(series)).manifest.instant).toBeGreaterThanOrEqual(version);
       await db.access.setRole('backup', { ...rights, admin: true });
       await sleep(5_000);
+      expect((await db.status()).map(({ backup }) => backup.isBehind)).not.toContain(true);
       await whole.stop();
       expect(await (await pickMoment(series)).access()).toEqual(Buffer.from(await db.access.export()));
 

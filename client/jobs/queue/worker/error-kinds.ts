@@ -8,10 +8,12 @@ import { tryOr } from '../../../wire/try-or.ts';
  * - `unready`: the call works after a migration, so the work waits. No attempt is counted.
  * - `outdated`: the call needs another definition of its space. A job or saga waits for another worker, and a run is stuck.
  * - `mistake`: the program is wrong. A run is stuck, because a bad deployment must not compensate runs.
+ * - `unrepeatable`: like `mistake`, but each attempt may commit a write alone. A job or saga fails at once.
  * - `access`: like `mistake`, for the worker's address, login or rights. From a joined system, it is an unclear failure.
  * - `failure`: it may pass or not, and counts towards `maxAttempts`. A transaction step waits if the call can be repeated.
  */
-export type ErrorKind = 'refusal' | 'outage' | 'unready' | 'outdated' | 'mistake' | 'access' | 'failure';
+export type ErrorKind =
+  'refusal' | 'outage' | 'unready' | 'outdated' | 'mistake' | 'unrepeatable' | 'access' | 'failure';
 
 type Rule = ErrorKind | ((details: DtpError['details']) => ErrorKind);
 
@@ -24,7 +26,8 @@ const kinds: Record<ErrorCode, Rule> = {
   // An atomic operation has crossed a bound of its schema. Any other invalid value may be due to a deployment.
   'value-invalid': ({ bound }) => (bound === undefined ? 'mistake' : 'refusal'),
   // The run that the call names is unknown or terminated.
-  'invalid-argument': ({ run }) => (run === undefined ? 'mistake' : 'refusal'),
+  'invalid-argument': ({ run, hasUsedPool }) =>
+    run !== undefined ? 'refusal' : hasUsedPool === true ? 'unrepeatable' : 'mistake',
 
   unreachable: 'outage',
   unavailable: 'outage',

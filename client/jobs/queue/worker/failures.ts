@@ -114,7 +114,7 @@ export class Failures {
           ...(isInterrupted && interruptionBy(claim.lease)),
         };
     const isOfData = keys.feature === 'saga' && errorKindOf(thrown) === 'refusal';
-    const isFinal = isOfData || isA(thrown, PermanentError);
+    const isFinal = isOfData || isA(thrown, PermanentError) || errorKindOf(thrown) === 'unrepeatable';
     const kind = !isAtFault ? 'postponed' : isFinal ? 'final' : 'counted';
     return db.transaction(async (tx) => {
       const entry = await tx.entry<Envelope>(key);

@@ -6,6 +6,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { DtpError } from '../../../wire/errors.ts';
 import { sameInAllCopies } from '../../../wire/same-class.ts';
 import { warnOfError } from '../../../wire/warnings.ts';
+import { withCauses } from '../../driver-errors.ts';
+import { meaningOfAnswer } from '../../server-codes.ts';
 import { tokenTest } from './token.ts';
 
 export type Action = 'try' | 'call' | 'prepare' | 'confirm' | 'cancel' | 'pending';
@@ -44,7 +46,7 @@ export interface TccHandlers<Tx, Payload, Result> {
   confirm(tx: Tx, payload: Payload, result: Result, branch: string): unknown;
   /** Runs only after `try`, and is repeated until it succeeds. */
   cancel(tx: Tx, payload: Payload, result: Result, branch: string): unknown;
-  /** Receives the errors that `listener` answers with status 500. By default they become process warnings. */
+  /** Receives the errors that `listener` answers with status 500 or 422. By default they become process warnings. */
   onError?(error: unknown): void;
   /** The secret that `listener` demands of callers. Pass several while you replace one. */
   token?: string | readonly string[] | undefined;
@@ -187,7 +189,12 @@ export function serviceOf(
     answer(request)
       .then(send)
       .catch((error: unknown) => {
-        if (!response.headersSent) send(failure(500, 'The handler failed.'));
+        if (!response.headersSent)
+          send(
+            isRejection(error)
+              ? failure(422, 'The database rejected the request.')
+              : failure(500, 'The handler failed.'),
+          );
         // A caller that has left in the middle of its request has reached no handler.
         return request.complete ? onError(error) : undefined;
       })
@@ -197,6 +204,10 @@ export function serviceOf(
   if (hasToken !== undefined) return { respond, listener };
   return Object.defineProperty({ respond }, 'listener', { get: refuseListener }) as TccService;
 }
+
+/** The caller would otherwise wait for the end of an outage. */
+const isRejection = (error: unknown): boolean =>
+  withCauses(error).some((each) => each instanceof Error && meaningOfAnswer(each) === 'rejection');
 
 function refuseListener(): never {
   const problem = "A service's listener needs the option token, or anyone could confirm and cancel.";

@@ -21,7 +21,7 @@ import type { SqlParticipant } from '../sql-participant.ts';
 export type XaHandler<Sql, Payload, Result> = (sql: Sql, payload: Payload, branch: string) => Result | Promise<Result>;
 
 export interface XaOptions {
-  /** Receives the errors that `listener` answers with status 500. By default they become process warnings. */
+  /** Receives the errors that `listener` answers with status 500 or 422. By default they become process warnings. */
   onError?: ((error: unknown) => void) | undefined;
   /** The secret that `listener` demands of callers. Pass several while you replace one. */
   token?: string | readonly string[] | undefined;
