@@ -52,6 +52,7 @@ const asBuilt = {
 /** These files change or examine the state of their process, or load a compiler that fills the heap. Each gets a new process. */
 const apart = [
   'test/unit/cli/{dates,output,progress}.test.ts', 'test/unit/config-file.test.ts', 'test/sim/planted/*.test.ts', 'test/*.test.ts',
+  'test/unit/workflows/typed-keys.test.ts',
   'test/unit/runtime/{damaged-table,file-lock,lmdb-read-buffer,output,page-loading,real*,rights,stack-trace}.test.ts',
 ];
 const processes = ['test/{cluster,install}/**/*.test.ts'];
