@@ -100,11 +100,6 @@ export class Items {
     return (await this.#afterWritesOf(name)).has(keyOf(this.#prefix, name));
   }
 
-  async hasAny(start: string): Promise<boolean> {
-    const db = await this.#afterAllWrites();
-    return (await db.list(this.#selector(start), { keysOnly: true, limit: 1 }).toArray()).length > 0;
-  }
-
   async set(name: string, value: unknown, lifeMs?: number): Promise<void> {
     const isIllFormed = typeof value === 'string' && unpairedSurrogate.test(value);
     const stored: StoredItem = {

@@ -1,7 +1,6 @@
 /** A driver for unstorage, the storage of Nuxt and Nitro. */
 import type { Driver, StorageValue } from 'unstorage';
 import { open, type OpenOptions } from '../index.ts';
-import { emitWarning } from '../wire/warnings.ts';
 import { Items, LazyDatabase, type AdapterOptions, type DatabaseSource } from './items.ts';
 import { checkAdapterOptions } from './options.ts';
 
@@ -10,7 +9,7 @@ export interface DriverOptions extends AdapterOptions {
   ttl?: number | undefined;
   /** Stores each key as `base:key`, so that several mounts can share a prefix. */
   base?: string | undefined;
-  /** `true` stores keys without the base. `false` turns off the warning about items outside the base. */
+  /** Stores keys without the base. */
   ignoreBase?: boolean | undefined;
   /** Writes have no effect. */
   readOnly?: boolean | undefined;
@@ -27,25 +26,6 @@ const optionTypes: Record<keyof DriverOptions, string> = {
   noClear: 'boolean',
 };
 
-/** Each check costs a read, and a cache misses often. */
-const checkedMissesMax = 100;
-
-/** 0.3.0 ignored `base`. Returns a function for a read that found nothing, which warns once if it finds something without the base. */
-function missChecker({ base, ignoreBase }: DriverOptions): (isOutside: () => Promise<boolean>) => Promise<void> {
-  let checksLeft = base && ignoreBase === undefined ? checkedMissesMax : 0;
-  let hasWarned = false;
-  return async (isOutside) => {
-    // The read itself has succeeded, so a failed check must not reject it.
-    if (hasWarned || checksLeft-- <= 0 || !(await isOutside().catch(() => false)) || hasWarned) return;
-    hasWarned = true;
-    emitWarning(
-      `The unstorage driver found nothing under the base ${base}, but matching items exist outside it. ` +
-        'If version 0.3.0 stored them, set ignoreBase: true. If they belong to another mount, set ignoreBase: false.',
-      'DTP_UNSTORAGE_BASE',
-    );
-  };
-}
-
 /** Creates an unstorage driver on an open database. */
 export function driver(db: DatabaseSource, options: DriverOptions = {}): Driver<DriverOptions> {
   checkAdapterOptions('The unstorage driver', options, optionTypes);
@@ -53,23 +33,15 @@ export function driver(db: DatabaseSource, options: DriverOptions = {}): Driver<
   const writes = options.readOnly !== true;
   const items = new Items(db, [options.prefix ?? 'unstorage']);
   const stops = new Set<() => Promise<void>>();
-  const checkMiss = missChecker(options);
-  const get = async (key: string): Promise<StorageValue> => {
-    const item = await items.get(root + key);
-    if (item === undefined) await checkMiss(() => items.has(key));
-    return (item?.value ?? null) as StorageValue;
-  };
+  const get = async (key: string): Promise<StorageValue> =>
+    ((await items.get(root + key))?.value ?? null) as StorageValue;
   const set = async (key: string, value: unknown, { ttl = options.ttl }: DriverOptions = {}): Promise<void> => {
     if (writes) await items.set(root + key, value, ttl ? ttl * 1_000 : undefined);
   };
   return {
     name: 'dtp-cluster',
     options,
-    hasItem: async (key) => {
-      const isPresent = await items.has(root + key);
-      if (!isPresent) await checkMiss(() => items.has(key));
-      return isPresent;
-    },
+    hasItem: (key) => items.has(root + key),
     getItem: async (key) => {
       const value = await get(key);
       return value instanceof Uint8Array ? Buffer.from(value).toString() : value;
@@ -87,11 +59,7 @@ export function driver(db: DatabaseSource, options: DriverOptions = {}): Driver<
       const expiresAt = (await items.get(root + key))?.expiresAt;
       return expiresAt === undefined ? {} : { ttl: Math.max(0, Math.ceil((expiresAt.getTime() - Date.now()) / 1_000)) };
     },
-    getKeys: async (base = '') => {
-      const names = await items.names(root + base);
-      if (names.length === 0) await checkMiss(() => items.hasAny(base));
-      return names.map((name) => name.slice(root.length));
-    },
+    getKeys: async (base = '') => (await items.names(root + base)).map((name) => name.slice(root.length)),
     clear: async (base = '') => {
       if (writes && options.noClear !== true) await items.clear(root + base);
     },

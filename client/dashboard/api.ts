@@ -6,9 +6,9 @@ import { InputError } from '../cli/exit-codes.ts';
 import { DtpError, type Database } from '../index.ts';
 import { routerOf } from '../router-of.ts';
 import { Feed } from './feed.ts';
-import { listKeys, readKey } from './keys.ts';
+import { readKey } from './keys.ts';
 import { readManual } from './manual.ts';
-import { readDeadLetters, readJob, readQueue, readSaga } from './queues.ts';
+import { readJob, readQueue, readSaga } from './queues.ts';
 import { listRows, readRow } from './rows.ts';
 import { listRunSources, pageOfRuns } from './runs.ts';
 import { readSagaRun } from './saga-run.ts';
@@ -64,12 +64,8 @@ export class Api {
         return listRows(this.#db, given);
       case 'row':
         return readRow(this.#db, text('key'));
-      case 'keys':
-        return listKeys(this.#db, text('prefix'), query.get('cursor'), query.has('keysOnly'));
       case 'key':
         return readKey(this.#db, text('key'));
-      case 'queue':
-        return readDeadLetters(this.#db, text('name'));
       case 'jobs':
         return readQueue(this.#db, text('name'), query.get('state'));
       case 'job':

@@ -7,10 +7,9 @@ import { spaceNameOf } from '../keys/space.ts';
 import { isNameOfTenants } from '../data/schemas/newest-version.ts';
 import { routerOf } from '../router-of.ts';
 import { wallMsOf } from '../wire/instants.ts';
-import type { KeyHistory, KeyPage } from './model.ts';
-import { keyText, valueLine, valueText } from './text.ts';
+import type { KeyHistory } from './model.ts';
+import { valueLine, valueText } from './text.ts';
 
-const rowsPerPage = 20;
 const versionsMax = 20;
 /** The search for a deletion reads the key's changes from the start of the history. */
 const searchMsMax = 3_000;
@@ -60,12 +59,6 @@ export async function firstMatch(
   }
   if (!isAllowed && refusal !== undefined) throw refusal;
   return { rows: [], next: null, previous: null };
-}
-
-/** The page does not use this route, but 0.3.0 has released it. */
-export async function listKeys(db: Database, text: string, cursor: string | null, keysOnly = false): Promise<KeyPage> {
-  const { rows, next } = await firstMatch(db, await selectorsFor(db, text), { cursor, limit: rowsPerPage, keysOnly });
-  return { rows: rows.map((row) => ({ key: keyText(row.key), value: keysOnly ? null : lineOf(row) })), cursor: next };
 }
 
 export async function readKey(db: Database, text: string): Promise<KeyHistory> {

@@ -213,12 +213,6 @@ export interface RowDetails {
   } | null;
 }
 
-export interface KeyPage {
-  /** The values are null if only keys were asked for. */
-  readonly rows: readonly { readonly key: string; readonly value: string | null }[];
-  readonly cursor: string | null;
-}
-
 export interface KeyHistory {
   /** Null if the key is absent. */
   readonly value: string | null;

@@ -61,17 +61,6 @@ export async function readQueue(db: Database, name: string, wanted: string | nul
   return { queue: queueRow(status), counts, state, jobs, schedules, listAll };
 }
 
-/** The page does not use this route, but 0.3.0 has released it. */
-export async function readDeadLetters(db: Database, name: string): Promise<object> {
-  const deadLetters: object[] = [];
-  for await (const job of db.queues.jobs(name, { state: 'dead', limit: 20 })) {
-    const { label: id, attempts, atMs: failedAtMs, lastError: error } = jobRow(job);
-    const retry = commandWith('queue retry', name, job.id);
-    deadLetters.push({ id, attempts, failedAtMs, error, message: valueLine(job.message), retry });
-  }
-  return { queue: queueRow(await db.queues.status(name)), deadLetters };
-}
-
 export async function readJob(db: Database, name: string, id: string): Promise<JobDetails | Problem> {
   const job = await db.queues.job(name, id, { timeoutMs: 10_000 });
   if (job === undefined) return { error: 'The queue has no such job. It may have finished.' };

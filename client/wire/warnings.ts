@@ -6,14 +6,12 @@ export const warningCodes = [
   'DTP_INPUT_NOT_STORED',
   'DTP_INVALID_MESSAGE',
   'DTP_MISSING_AWAIT',
-  'DTP_NATS_ID_SUFFIX',
   'DTP_NESTED_SNAPSHOT',
   'DTP_PARTICIPANT_SETTINGS',
   'DTP_RESTORE_UNCERTAIN',
   'DTP_ROW_NOT_INDEXED',
   'DTP_UNHANDLED_ERROR',
   'DTP_UNSTABLE_KEYS',
-  'DTP_UNSTORAGE_BASE',
   'DTP_WORK_PAUSED',
 ] as const;
 export type WarningCode = (typeof warningCodes)[number];

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
 import { deploy } from '../../client/cli/deploy/deploy.ts';
 import { useProjects } from '../cluster/deploy/folders.ts';
-import { fifthRelease, fourthRelease, load, released, seventhRelease, sixthRelease, thirdRelease } from './released.ts';
+import { load, released, seventhRelease, sixthRelease } from './released.ts';
 import { testedReleases } from './tested-releases.ts';
 
 const newProject = useProjects();
 
-it.each(testedReleases(thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease))(
+it.each(testedReleases(sixthRelease, seventhRelease))(
   'dtp init --force replaces the unedited files of %s',
   async (commit) => {
     const earlier = await load(await released(commit), 'client/cli/deploy/deploy.js');

@@ -95,13 +95,11 @@ it.each([
   await expectIndexes(db, 2);
 });
 
-it('dtp migrate accepts the flags that confirmed functions, and prints the same fields', async () => {
+it('dtp migrate finishes the migration, and prints the same fields', async () => {
   const data = path.join(killedAt('rewriting'), 'data');
   const db = await opened(data);
-  const [{ functions }] = await recordsOf(db);
   const module = (await project(definitions)).file('app.mjs');
-  const flags = ['--same-indexes', '--accept-function', functions[0].name, '--json'];
-  const { code, stdout } = await runInProcess(['migrate', '--data', data, '--definitions', module, ...flags]);
+  const { code, stdout } = await runInProcess(['migrate', '--data', data, '--definitions', module, '--json']);
   expect(code).toBe(0);
   const lists = { built: expect.any(Array), dropped: [] };
   const migrated = { dryRun: false, version: 2, rows: orderCount, rewritten: expect.any(Number), ...lists };

@@ -23,8 +23,7 @@ const topics: [title: string, files: RegExp][] = [
   ['Errors', /^client\/wire\/errors/],
   ['Adapters', /^client\/adapters/],
   ['Testing', /^node\/testing/],
-  ['Administration', /^(?!client\/deprecated)/],
-  ['Deprecated names', /./],
+  ['Administration', /./],
 ];
 /** For aliases that are not exported. */
 const helperTopic = 'Helper types';

@@ -1,6 +1,6 @@
 /** `dtp explain`: how one recent transaction went, or which ones there were. */
 import type { Command } from 'commander';
-import type { Story } from '../../index.ts';
+import type { Trace } from '../../index.ts';
 import { untilComplete, withConnectionOptions, withDatabase } from '../connection.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
@@ -47,7 +47,7 @@ async function explain(transaction: string, options: ExplainOptions, terminal: T
   return isKnown ? exitCodes.done : exitCodes.absent;
 }
 
-function nothingKnown({ transaction, nodes }: Story): string {
+function nothingKnown({ transaction, nodes }: Trace): string {
   const silent = nodes.filter((node) => node.silent !== undefined).map(({ node }) => node);
   return `Nothing is known of ${transaction}: it is older than the events that the nodes keep in memory, or it never existed.${silent.length === 0 ? '' : ` No answer from: ${silent.join(', ')}.`}`;
 }

@@ -7,16 +7,20 @@ import { InputError } from '../exit-codes.ts';
 import { checkMemberCount } from '../local/process-names.ts';
 import type { NodeAddress } from '../../../node/config.ts';
 import { backupUser } from './backup-service.ts';
-import { idsOfCertificates, originalOfEarlier, settingsOfFiles } from './earlier-files.ts';
-import { linesOf, refuseToLoseEdits } from './edits.ts';
-import { scrapesGateway } from './gateway.ts';
+import { refuseToLoseEdits } from './edits.ts';
 import { issueIfMissing } from './new-cluster.ts';
-import { scrapeFile } from './prometheus.ts';
 import { readJson, readSettings, settingsFile, settingsIn, type Settings } from './settings.ts';
 import { hostOf, type ContainerTarget, type Deployment, type Generated, type GeneratedFile } from './target.ts';
 
 const recordFile = '.generated.json';
 const recordShape = z.object({ version: z.string(), files: z.record(z.string(), z.string()) });
+
+/** Files that were generated with unknown settings would lose their volume sizes, and reuse the IDs of former members. */
+function noSettings(folder: string): Settings {
+  if (!['cluster.yaml', 'compose.yaml'].some((name) => existsSync(path.join(folder, name)))) return {};
+  const advice = 'Restore that file. If a release before 0.6.0 wrote the folder, first run dtp init --force of 0.7.0.';
+  throw new InputError(`${folder} has no ${settingsFile}, so its settings are unknown. ${advice}`, 'refused');
+}
 
 /** `records` are the files that the next run reads. */
 export async function generateContainers(
@@ -25,7 +29,7 @@ export async function generateContainers(
   generate: (deployment: Deployment) => Generated,
 ): Promise<Generated & { records: GeneratedFile[] }> {
   const { folder, file, options } = given;
-  const before = readSettings(folder) ?? { ...settingsOfFiles(folder), usedIds: idsOfCertificates(folder) };
+  const before = readSettings(folder) ?? noSettings(folder);
   const record = readJson(path.join(folder, recordFile), recordShape);
   const chosen = {
     ...before,
@@ -39,14 +43,7 @@ export async function generateContainers(
   for (const { id, url } of joining) await issueIfMissing(deployment, 'node', id, [hostOf(url)]);
   if (settings.backup) await issueIfMissing(deployment, 'user', backupUser, []);
   const generated = generate(deployment);
-  if (options.discardEdits !== true) {
-    const earlier = { ...given, settings: before, options: { gateway: scrapesGateway(path.join(folder, scrapeFile)) } };
-    refuseToLoseEdits(folder, generated.files, (name, present) =>
-      record === null
-        ? originalOfEarlier(folder, generate(earlier).files)(name, present)
-        : linesOf(name, record.files[name] ?? ''),
-    );
-  }
+  if (options.discardEdits !== true) refuseToLoseEdits(folder, generated.files, record?.files ?? {});
   const { version } = presentRelease;
   const files = {
     ...record?.files,

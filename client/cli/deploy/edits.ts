@@ -48,15 +48,17 @@ function valuesOf(value: unknown, at: string): string[] {
   return Array.from(String(value).trim().split('\n'), (line) => `${at}: ${line.trim()}`);
 }
 
-/** Returns the lines with which a file was generated, given its present lines. */
-export type Original = (name: string, present: readonly string[]) => readonly string[];
-
-export function refuseToLoseEdits(folder: string, files: readonly GeneratedFile[], originalOf: Original): void {
+/** `originals` has the text with which each file was generated. */
+export function refuseToLoseEdits(
+  folder: string,
+  files: readonly GeneratedFile[],
+  originals: Record<string, string>,
+): void {
   const differences = files.flatMap(({ name, content }) => {
     const text = textIn(folder, name);
     if (text === null || text === content) return [];
     const present = new Set(linesOf(name, text));
-    const original = new Set(originalOf(name, [...present]));
+    const original = new Set(linesOf(name, originals[name] ?? ''));
     const next = new Set(linesOf(name, content.toString()));
     const lines = [
       ...[...original].filter((line) => !present.has(line) && next.has(line)).map((line) => `  - ${line}`),

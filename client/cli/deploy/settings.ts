@@ -44,8 +44,6 @@ export function bytesOf(quantity: string): number {
 
 export const coresOf = (cpus: string): number => Number.parseFloat(cpus) / (cpus.endsWith('m') ? 1_000 : 1);
 
-export const isSetting = (name: string, value: unknown): boolean => schema.safeParse({ [name]: value }).success;
-
 export function settingsIn(options: object): Settings {
   const { data, error } = schema.strip().safeParse(options);
   if (error !== undefined)

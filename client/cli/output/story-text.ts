@@ -1,5 +1,5 @@
 /** A transaction's story as people read it: who did what, when, with whom, in sections as a commit has them. */
-import type { Story, TraceEvent, TransactionSummary } from '../../index.ts';
+import type { Trace, TraceEvent, TransactionSummary } from '../../index.ts';
 import { clockNoiseMs } from '../../admin/trace-order.ts';
 import { formatDate } from '../../text/dates.ts';
 import { describeKey } from './key-meaning.ts';
@@ -16,7 +16,7 @@ export interface Step {
 }
 
 /** One step for each event. A message that a node sends to several others at once is one step. */
-export function stepsOf({ events, atMs = 0 }: Story): Step[] {
+export function stepsOf({ events, atMs = 0 }: Trace): Step[] {
   const steps: Step[] = [];
   for (const [index, event] of events.entries()) {
     const [last, before] = [steps.at(-1), events[index - 1]];
@@ -26,7 +26,7 @@ export function stepsOf({ events, atMs = 0 }: Story): Step[] {
   return steps;
 }
 
-export function describeStory(story: Story, { paint }: Look): string[] {
+export function describeStory(story: Trace, { paint }: Look): string[] {
   const lines = stepsOf(story).map((step) => ({ ...step, time: step.atMs.toFixed(2) }));
   const width = (column: 'time' | 'node' | 'peers'): number => Math.max(0, ...lines.map((line) => line[column].length));
   const [timeWidth, nodeWidth, peersWidth] = [width('time'), width('node'), width('peers')];
@@ -48,7 +48,7 @@ export function describeSummaries(summaries: readonly TransactionSummary[], { pa
   return table(['transaction', 'when', 'protocol', 'outcome', 'took', 'why'], rows, { paint });
 }
 
-export function headOf({ transaction, protocol, outcome, version, reason, key, atMs, tookMs }: Story): string[] {
+export function headOf({ transaction, protocol, outcome, version, reason, key, atMs, tookMs }: Trace): string[] {
   const how = outcome === 'committed' ? (version === 0 ? ', read-only' : version === undefined ? '' : ` at ${version}`) : reason === undefined ? '' : `, ${reason}${key === undefined ? '' : ` at ${describeKey(key)}`}`;
   return [
     `${transaction}${protocol === undefined ? '' : ` (${protocol})`} is ${outcome}${how}`,
@@ -56,7 +56,7 @@ export function headOf({ transaction, protocol, outcome, version, reason, key, a
   ];
 }
 
-export function notesOn({ nodes }: Story): string[] {
+export function notesOn({ nodes }: Trace): string[] {
   const silent = nodes.filter((node) => node.silent !== undefined).map(({ node, silent }) => `${node} does not answer (${silent}): its events are missing.`);
   const apart = nodes.filter(({ clockAheadMs }) => Math.abs(clockAheadMs) >= clockNoiseMs).map(({ node, clockAheadMs }) => (
     `The clock of ${node} is ${Math.abs(clockAheadMs).toFixed(2)} ms ${clockAheadMs > 0 ? 'ahead' : 'behind'}, judging by the messages; its times have been corrected.`));

@@ -3,7 +3,7 @@ import { Option, type Command } from 'commander';
 import { plural } from '../../diagnosis/problem.ts';
 import { queue, type Database, type DeadLetter, type JobInfo, type JobState, type QueueLimit } from '../../index.ts';
 import { jobStates } from '../../jobs/queue/admin/job-info.ts';
-import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
+import { withConnectionOptions, withDatabase } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { escapeControls } from '../../text/escape-controls.ts';
 import { limitText, remarkOn } from '../output/job-text.ts';
@@ -131,24 +131,12 @@ async function unschedule(call: Call): Promise<void> {
   }
 }
 
-export function registerJobs(
-  parent: Command,
-  terminal: Terminal,
-  finish: Call['finish'],
-  showQueues: (names: string[], options: ConnectionOptions) => Promise<void>,
-): void {
+export function registerJobs(parent: Command, terminal: Terminal, finish: Call['finish']): void {
   const command = (word: string, more: string, description: string, run: (call: Call) => Promise<void>): Command => {
-    const usage = `<queue> ${more}`.trim();
-    const own = parent.command(`${word} ${usage.replaceAll('<', '[').replaceAll('>', ']')}`);
-    return withConnectionOptions(own.usage(`[options] ${usage}`).description(description)).action(() => {
-      const [name, ...rest] = own.args;
+    const own = parent.command(`${word} <queue> ${more}`);
+    return withConnectionOptions(own.description(description)).action(() => {
+      const [name = '', ...rest] = own.args;
       const options = own.opts<Call['options']>();
-      const { yes, none, jobs, perMs, running, state, limit } = options;
-      // In 0.3.0, the word alone meant the queue of that name.
-      if ((name ?? yes ?? none ?? jobs ?? perMs ?? running ?? state ?? limit) === undefined)
-        return showQueues([word], options);
-      if (name === undefined || (more.startsWith('<') && rest.length === 0))
-        throw new InputError(`An argument is missing: dtp queue ${word} ${usage}`, 'usage');
       return withDatabase(options, (db) => run({ db, name, rest, options, terminal, finish }));
     });
   };

@@ -87,7 +87,7 @@ export function registerQueue(program: Command, terminal: Terminal, finish: (cod
   command('list [queues...]', 'show depth, oldest message, running jobs, dead letters and schedules', true).action(
     show,
   );
-  registerJobs(queue, terminal, finish, show);
+  registerJobs(queue, terminal, finish);
 
   command('dead <queue> [id]', 'list dead letters, or show one with its message and errors').action(
     (name: string, id: string | undefined, options: ConnectionOptions) =>

@@ -22,8 +22,6 @@ import type { OperationOptions } from '../../options.ts';
 const optionNames: Record<keyof MigrateOptions, true> = {
   dryRun: true,
   dropFields: true,
-  sameIndexes: true,
-  acceptFunctions: true,
   onProgress: true,
   timeoutMs: true,
   signal: true,

@@ -8,10 +8,6 @@ export interface MigrateOptions extends OperationOptions {
   dryRun?: boolean | undefined;
   /** The stored fields that the schema lacks and that may be erased, such as `'fax'` or `'lines.*.note'`. Default: none. */
   dropFields?: readonly string[] | undefined;
-  /** @deprecated It has no effect. */
-  sameIndexes?: boolean | undefined;
-  /** @deprecated It has no effect. */
-  acceptFunctions?: readonly string[] | undefined;
   /** Called after each step, and once a second during the check that comes first. By default nothing is reported. */
   onProgress?: ((progress: MigrateProgress) => void) | undefined;
 }

@@ -78,10 +78,9 @@ afterAll(async () => {
 it('shows nothing before a login, and refuses a wrong token', async () => {
   for (const route of [
     'live',
-    'keys',
+    'rows',
     'key?key=a',
     'trace',
-    'queue',
     'jobs',
     'job',
     'saga',

@@ -1,22 +1,28 @@
 /** Later runs of `dtp init --for compose` and `kubernetes`, in this process. */
+import { rmSync } from 'node:fs';
+import path from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { deploy } from '../../../client/cli/deploy/deploy.ts';
-import { fifthRelease, load, released, sixthRelease } from '../../compat/released.ts';
 import { useProjects } from './folders.ts';
 import { validResources } from './kubernetes-schema.ts';
 
 const newProject = useProjects();
 
-/** `first` has the options of the first run. With `isEarlier`, 0.5.0 makes that run. */
-async function generated(target: string, { isEarlier = false, ...first } = {}) {
+/** `first` has the options of the first run. */
+async function generated(target: string, first = {}) {
   const project = newProject();
   const again = (options = {}) => deploy(target, { out: project.folder, force: true, ...options });
-  const release = isEarlier ? await load(await released(fifthRelease), 'client/cli/deploy/deploy.js') : { deploy };
-  await release.deploy(target, { out: project.folder, cluster: 'shop', ...first });
+  await deploy(target, { out: project.folder, cluster: 'shop', ...first });
   const edit = (name: string, from: string | RegExp, to: string) =>
     project.write(name, project.read(name).replace(from, to));
-  return { again, edit, read: project.read, resources: () => validResources(project.read('cluster.yaml')) };
+  return {
+    again,
+    edit,
+    folder: project.folder,
+    read: project.read,
+    resources: () => validResources(project.read('cluster.yaml')),
+  };
 }
 
 it('settings and additions to kustomization.yaml survive', async () => {
@@ -46,16 +52,7 @@ it('settings and additions to kustomization.yaml survive', async () => {
   });
 });
 
-it.each([fifthRelease, sixthRelease])('the older Node.js in the Dockerfile of %s is no edit', async (commit) => {
-  const project = newProject();
-  const earlier = await load(await released(commit), 'client/cli/deploy/deploy.js');
-  await earlier.deploy('compose', { out: project.folder, cluster: 'shop' });
-  expect(project.read('Dockerfile')).toContain('FROM node:22-');
-  await deploy('compose', { out: project.folder, force: true });
-  expect(project.read('Dockerfile')).toContain('FROM node:26-');
-});
-
-it.each([{}, { isEarlier: true, processes: 2, namespace: 'other', gateway: true }])(
+it.each([{}, { processes: 2, namespace: 'other', gateway: true }])(
   'edits are refused with the difference, after %j',
   async (first) => {
     const { again, edit, read } = await generated('kubernetes', first);
@@ -78,51 +75,18 @@ it.each([{}, { isEarlier: true, processes: 2, namespace: 'other', gateway: true 
   },
 );
 
-it('the files of 0.5.0 keep their volume, resources, image and port', async () => {
-  const { again, edit, resources } = await generated('kubernetes', {
-    isEarlier: true,
-    image: 'dtp:1',
-    processes: 2,
-    namespace: 'x',
-    gateway: true,
-    encrypt: true,
-  });
-  edit('cluster.yaml', 'storage: 20Gi', 'storage: 100Gi\n        storageClassName: fast');
-  edit('cluster.yaml', 'memory: 4Gi', 'memory: 9Gi');
-  edit('cluster.yaml', /\n/g, '\r\n');
-  const kept = ({ volumeClaimTemplates, template } = resources().StatefulSet.spec) => [
-    volumeClaimTemplates,
-    template.spec.containers[0].resources,
-  ];
-  const before = kept();
-  expect((await again()).warnings.join()).toContain('The image is still dtp:1');
-  await again({ image: 'dtp:2' });
-  expect(kept()).toEqual(before);
-
-  const compose = await generated('compose', { isEarlier: true, port: 8101, gateway: true });
-  await compose.again();
-  expect(compose.read('compose.yaml')).toContain('127.0.0.1:8103:7101');
+it.each(['compose', 'kubernetes'])('files for %s without their settings are left as they are', async (target) => {
+  const { again, folder, read } = await generated(target, { memory: '9Gi' });
+  const name = target === 'compose' ? 'compose.yaml' : 'cluster.yaml';
+  const before = read(name);
+  rmSync(path.join(folder, 'deployment.json'));
+  await expect(again({ discardEdits: true })).rejects.toThrow('has no deployment.json');
+  expect(read(name)).toBe(before);
 });
 
-it.each([
-  ['compose', 'compose.yaml', 'n'],
-  ['kubernetes', 'kustomization.yaml', 'shop-'],
-])('other members are no edit of the files of 0.5.0 for %s', async (target, file, prefix) => {
-  const [last, next] = (target === 'compose' ? [4, 5] : [3, 4]).map((number) => prefix + number);
-  const entry = new RegExp(`\\{\\s*"id": "${last}"[^}]*\\}`);
-  const smaller = await generated(target, { isEarlier: true, nodes: 4 });
-  const larger = await generated(target, { isEarlier: true, nodes: 4 });
-  smaller.edit('cluster.config.json', new RegExp(`,\\s*${entry.source}`), '');
-  await smaller.again();
-  expect(smaller.read(file)).not.toContain(`${last}.pem`);
-  larger.edit('cluster.config.json', entry, (text) => `${text}, ${text.replaceAll(last, next)}`);
-  await larger.again();
-  expect(larger.read(file)).toContain(`${next}.pem`);
-});
-
-it('regenerated files ask for a majority, and for enough memory unless 0.5.0 ran with less', async () => {
-  const { again, edit, read } = await generated('kubernetes', { isEarlier: true });
-  edit('cluster.yaml', /memory: \dGi/g, 'memory: 256Mi');
+it('regenerated files ask for a majority, and for enough memory unless the nodes already run with less', async () => {
+  const { again, edit, read } = await generated('kubernetes', { memory: '1Gi' });
+  edit('deployment.json', '1Gi', '256Mi');
   await again();
   expect(read('cluster.yaml')).toContain('/readyz?majority');
   expect(read('Dockerfile')).toContain('DTP_REQUIRE_MEMORY=0');

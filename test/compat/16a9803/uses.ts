@@ -45,7 +45,7 @@ export async function ranges(): Promise<unknown[]> {
   const bobs = space<{ item: string }>('order').family('bob');
   const typed: dtp.TypedSelector<{ item: string }> = { prefix: bobs, start: bobs(17) };
   const selector: dtp.Selector = { prefix: ['a'], startsWith: 'a', start: ['a', 1], end: ['a', 2] };
-  const instants: dtp.Instant[] = [1, new Date(), 'now'];
+  const instants: dtp.ReadTimestamp[] = [1, new Date(), 'now'];
   const partitions: dtp.Share = [0, 512];
   const counting: dtp.CountOptions = { at: instants[0], partitions, ...call };
   const rowOptions: dtp.RowOptions = { limit: 1, reverse: true, keysOnly: false, pageSize: 5 };
@@ -100,9 +100,19 @@ export async function access(): Promise<unknown[]> {
 }
 
 export async function operating(): Promise<unknown[]> {
-  const joining: dtp.Newcomer = { id: 'n4', url: 'ws://n4:7101', weight: 1, zone: null };
-  const shape: dtp.ShapeWish = { join: [joining], drain: ['n1'], dead: ['n2'], replicas: 3, placement: 'chain' };
-  const requests: dtp.Wish[] = [shape, { weights: { n1: 2 }, zones: { n1: null } }, { replace: 'n1', url: 'u' }];
+  const joining: dtp.JoiningNode = { id: 'n4', url: 'ws://n4:7101', weight: 1, zone: null };
+  const shape: dtp.ShapeChangeRequest = {
+    join: [joining],
+    drain: ['n1'],
+    dead: ['n2'],
+    replicas: 3,
+    placement: 'chain',
+  };
+  const requests: dtp.ChangeRequest[] = [
+    shape,
+    { weights: { n1: 2 }, zones: { n1: null } },
+    { replace: 'n1', url: 'u' },
+  ];
   const plan: dtp.ChangePlan = await db.planChange(requests[0] ?? { abort: true }, call);
   const share: dtp.NodePlan | undefined = plan.nodes[0];
   const views: dtp.VersionedView[] = [await db.members(call), await db.changeMembers(plan, call)];

@@ -9,11 +9,7 @@ const before = dtp.space('item', { version: 1, by });
 await db.set(before('tea'), { shelf: 'A', price: 3.5 });
 
 const convert = (old) => ({ ...old, price: Math.round(old.price * 100) });
-const item = dtp.space('item', {
-  version: 2,
-  migrations: { 2: { convert, keepsIndexes: ['shelf'], revision: 'a1b2c3' } },
-  by,
-});
+const item = dtp.space('item', { version: 2, migrations: { 2: { convert, keepsIndexes: ['shelf'] } }, by });
 assert.deepEqual(await db.get(item.from(['item', 'tea'])), { shelf: 'A', price: 350 });
 assert.equal(await db.count(item.by.shelf.equals('A')), 1);
 await assert.rejects(db.count(item.by.price.equals(350)), { code: 'index-not-built' });
@@ -21,7 +17,7 @@ await assert.rejects(db.count(item.by.price.equals(350)), { code: 'index-not-bui
 const { canMigrate, failing, failingRows, duplicates, droppedFields } = await db.migrate(item, { dryRun: true });
 assert.deepEqual([canMigrate, failing, failingRows, duplicates, droppedFields], [true, 0, [], [], []]);
 const phases = new Set();
-const options = { sameIndexes: true, acceptFunctions: [], onProgress: ({ phase }) => void phases.add(phase) };
+const options = { onProgress: ({ phase }) => void phases.add(phase) };
 assert.deepEqual(await db.migrate(item, options), { version: 2, rows: 1, rewritten: 1, built: ['price'], dropped: [] });
 assert.ok(phases.has('rewriting'));
 assert.deepEqual((await db.transaction((tx) => tx.first(item.by.price.equals(350)))).key, ['item', 'tea']);

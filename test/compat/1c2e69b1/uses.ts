@@ -13,12 +13,7 @@ interface User {
 declare const User: dtp.Schema<User, User>;
 
 const toCents: dtp.MigrationFunction = (old, key) => ({ ...old, cents: old.euros * 100, id: key });
-const step: dtp.MigrationStep<'email'> = {
-  convert: toCents,
-  keepsIndexes: ['email'],
-  dropFields: ['fax'],
-  revision: 'a1b2c3',
-};
+const step: dtp.MigrationStep<'email'> = { convert: toCents, keepsIndexes: ['email'], dropFields: ['fax'] };
 const migrations: dtp.Migrations<'email'> = { 2: null, 3: toCents, 4: step };
 
 const user = dtp.space('user', User, {
@@ -36,8 +31,6 @@ const untyped = dtp.space<User>('guest', { version: 2, migrations: { 2: toCents 
 export async function migrate(db: dtp.Database, signal: AbortSignal): Promise<readonly string[]> {
   const options: dtp.MigrateOptions = {
     dropFields: ['fax'],
-    sameIndexes: true,
-    acceptFunctions: ['2-0123456789abc'],
     onProgress: ({ phase, rows, rewritten }: dtp.MigrateProgress) => void [phase, rows + rewritten],
     signal,
   };

@@ -27,12 +27,12 @@ import {
   type RecoveryPoint,
   type ReplicaFaults,
   type Settled,
-  type Story,
-  type StoryDecision,
-  type StoryEvent,
-  type StoryMessage,
-  type StoryVote,
-  type StoryWhat,
+  type Trace,
+  type TraceDecision,
+  type TraceEvent,
+  type TraceMessage,
+  type TraceVote,
+  type TraceEventKind,
   type Transaction,
   type TransactionOptions,
   type TransactionSummary,
@@ -138,10 +138,10 @@ export async function operating(): Promise<unknown[]> {
   const urls: string[] = status
     .filter((node) => node.reachable || node.reason !== undefined)
     .map(({ id, url }) => id + url);
-  const story: Story = await db.explain('n1:1:1');
+  const story: Trace = await db.explain('n1:1:1');
   const recent: TransactionSummary[] = await db.recent(5);
-  type Told = readonly [StoryWhat, StoryMessage | undefined, StoryVote | undefined, StoryDecision | undefined];
-  const told = ({ what, message, vote, decision }: StoryEvent): Told => [what, message, vote, decision];
+  type Told = readonly [TraceEventKind, TraceMessage | undefined, TraceVote | undefined, TraceDecision | undefined];
+  const told = ({ what, message, vote, decision }: TraceEvent): Told => [what, message, vote, decision];
   const look: VerifyOptions = { partitions: [1], onProgress: (read: number, of: number) => void (read / of) };
   const found: Verification = await db.verify(look);
   const nodes: readonly NodeVerification[] = found.nodes;

@@ -77,23 +77,11 @@ it('unstorage mounts are kept apart by base, and can be protected', async () => 
   expect([await a.getKeys(), await b.getKeys(), await b.getItem('k')]).toEqual([[], ['k'], 2]);
 });
 
-it('unstorage warns of items that lie outside its base, and finds them with ignoreBase', async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+it('unstorage finds items that lie outside its base only with ignoreBase', async () => {
   const mount = (options = {}) => driver(db, { prefix: 'upgraded', base: 'shop', ...options });
   await mount({ base: undefined }).setItem('users:ann', 'admin');
-  warn.mockClear();
   expect(await mount({ ignoreBase: true }).getItem('users:ann')).toBe('admin');
-  expect(await mount({ ignoreBase: false }).getItem('users:ann')).toBeNull();
-  await mount().getItem('absent');
-  expect(warn).not.toHaveBeenCalled();
-  for (const method of ['getItem', 'hasItem', 'getKeys']) {
-    const mounted = mount();
-    await Promise.all([mounted[method]('users:ann'), mounted[method]('users:ann')]);
-    expect(warn.mock.calls.splice(0)).toEqual([
-      [expect.stringContaining('ignoreBase: true'), 'DtpWarning', 'DTP_UNSTORAGE_BASE'],
-    ]);
-  }
-  warn.mockRestore();
+  expect(await mount().getItem('users:ann')).toBeNull();
 });
 
 it('an interrupted deleteThread says what it has deleted', async () => {

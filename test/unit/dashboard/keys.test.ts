@@ -1,7 +1,8 @@
 /** The key browser, and what it does with users' text. */
 import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { listKeys, readKey } from '../../../client/dashboard/keys.ts';
+import { readKey } from '../../../client/dashboard/keys.ts';
+import { listRows } from '../../../client/dashboard/rows.ts';
 import { encodedKeyText } from '../../../client/dashboard/text.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { QueueKeys } from '../../../client/jobs/queue/rows/rows.ts';
@@ -12,7 +13,7 @@ let db: Database;
 beforeAll(async () => void (db = await open(':memory:')));
 afterAll(() => db.close());
 
-const keysOf = async (text: string) => (await listKeys(db, text, null)).rows.map(({ key }) => key);
+const keysOf = async (text: string) => (await listRows(db, { key: text })).rows.map(({ key }) => key);
 const valuesOf = async (text: string) => (await readKey(db, text)).versions.map(({ value }) => value);
 
 it('finds strings, tuples and families by their beginning', async () => {
@@ -26,10 +27,10 @@ it('finds strings, tuples and families by their beginning', async () => {
 
 it('pages through a family', async () => {
   await db.transaction((tx) => Array.from({ length: 30 }, (_, id) => tx.set([['cart', 'bob'], id], id)));
-  const first = await listKeys(db, 'cart', null);
-  const second = await listKeys(db, 'cart', first.cursor);
-  expect([...first.rows, ...second.rows].map(({ value }) => Number(value))).toEqual([...Array(30).keys()]);
-  expect(second.cursor).toBeNull();
+  const first = await listRows(db, { key: 'cart' });
+  const second = await listRows(db, { key: 'cart', cursor: first.next });
+  expect([...first.rows, ...second.rows].map(({ key }) => JSON.parse(key)[1])).toEqual([...Array(30).keys()]);
+  expect(second.next).toBeNull();
 });
 
 it('opens every key by the text that it lists, and escapes control characters', async () => {
@@ -43,8 +44,6 @@ it('opens every key by the text that it lists, and escapes control characters', 
 
 it('shortens large values', async () => {
   await db.set('large', Array(100).fill('x'.repeat(4_000)));
-  expect((await listKeys(db, 'large', null, true)).rows[0].value).toBeNull();
-  expect((await listKeys(db, 'large', null)).rows[0].value).toHaveLength(301);
   expect((await readKey(db, 'large')).value).toHaveLength(20_001);
 });
 

@@ -122,11 +122,11 @@ describe('the server of dtp dashboard', () => {
 
   it('accepts a token once, and only to start a session', async () => {
     const link = new URL(server.newLink());
-    expect((await ask(link, 'keys')).status).toBe(401);
+    expect((await ask(link, 'spaces')).status).toBe(401);
     const { session } = await (await ask(link, 'session')).json();
     expect((await ask(link, 'session')).status).toBe(401);
     expect((await ask(link, 'session', session)).status).toBe(401);
-    expect([(await ask(link, 'keys', session)).status, (await ask(link, 'keys', '')).status]).toEqual([200, 401]);
+    expect([(await ask(link, 'spaces', session)).status, (await ask(link, 'spaces', '')).status]).toEqual([200, 401]);
   });
 
   it('refuses a token after five minutes', async () => {

@@ -99,18 +99,16 @@ it.each([
 );
 
 it.each([
-  { idSuffix: undefined, header: /^order%200:\w+$/, warnings: 1 },
-  { idSuffix: true, header: /^order%200:\w+$/, warnings: 0 },
-  { idSuffix: false, header: /^order%200$/, warnings: 0 },
-])('idSuffix: $idSuffix', ({ idSuffix, ...expected }) =>
+  { idSuffix: undefined, header: /^order%200:\w+$/ },
+  { idSuffix: true, header: /^order%200:\w+$/ },
+  { idSuffix: false, header: /^order%200$/ },
+])('idSuffix: $idSuffix', ({ idSuffix, header }) =>
   scenario(async ({ db }) => {
-    const warnings = warningsOf(db);
     for (const i of upTo(2)) await db.enqueue(jobs, i, { id: `order ${i}` });
     const headers = [];
     const client = { publish: (_subject, _payload, { msgID }) => Promise.resolve(headers.push(msgID)) };
     await db.relay(jobs, jetStream(client, 'orders', { idSuffix })).idle();
-    expect(headers[0]).toMatch(expected.header);
-    expect(warnings).toHaveLength(expected.warnings);
+    expect(headers[0]).toMatch(header);
   }),
 );
 

@@ -1,7 +1,7 @@
 /** Adapters for `db.relay`. They use the application's own broker client, so this package depends on none. */
 import { checkRange, flagOf, invalid, refuseUnknown } from '../../../options.ts';
 import { checkName, yearMs } from '../queue.ts';
-import { blame, warnThrough, type Publish, type RelayedMessage } from './relay.ts';
+import { blame, type Publish, type RelayedMessage } from './relay.ts';
 
 export interface EncodeOptions<Message> {
   /** By default JSON, with a bigint as a decimal string, bytes as base64, a Set as an array and a Map as an array of pairs. */
@@ -86,21 +86,8 @@ export function redisStream<Message>(
 }
 
 /** A header cannot hold line breaks, and loses leading and trailing spaces. The encoding also leaves no colon in the id. */
-function natsIds(idSuffix: boolean | undefined): (message: RelayedMessage, signal: AbortSignal) => string {
-  const hasSuffix = flagOf('idSuffix', idSuffix ?? true);
-  let mustWarn = idSuffix === undefined;
-  return ({ id, deduplicationId = id }, signal) => {
-    if (!hasSuffix || deduplicationId === id) return encodeURIComponent(id);
-    if (mustWarn)
-      warnThrough(
-        signal,
-        'jetStream appends a colon and a unique suffix to a chosen id in Nats-Msg-Id. ' +
-          'Pass idSuffix: false if consumers take the whole header as the id, or true to hide this warning.',
-        'DTP_NATS_ID_SUFFIX',
-      );
-    mustWarn = false;
-    return [id, deduplicationId].map(encodeURIComponent).join(':');
-  };
+function natsIdOf({ id, deduplicationId = id }: RelayedMessage, hasSuffix: boolean): string {
+  return (hasSuffix && deduplicationId !== id ? [id, deduplicationId] : [id]).map(encodeURIComponent).join(':');
 }
 
 /** White space ends the subject in the NATS protocol, and not every client checks for it. */
@@ -126,14 +113,14 @@ export function jetStream<Message>(
     throw invalid('client', 'a JetStream client, as jetstream(connection) returns it,', typeof client);
   if (typeof subject !== 'function') checkSubject(checkName('subject', subject));
   const encode = encoderOf(options);
-  const natsIdOf = natsIds(options.idSuffix);
+  const hasSuffix = flagOf('idSuffix', options.idSuffix ?? true);
   return async (messages, { signal }) => {
     // One at a time: after a rejected message, no later one may be stored.
     for (const each of messages) {
       signal.throwIfAborted();
       try {
         const name = typeof subject === 'function' ? checkSubject(subject(each)) : subject;
-        await client.publish(name, Buffer.from(encode(each.message)), { msgID: natsIdOf(each, signal) });
+        await client.publish(name, Buffer.from(encode(each.message)), { msgID: natsIdOf(each, hasSuffix) });
       } catch (error) {
         throw blame(error, each.id);
       }

@@ -6,7 +6,6 @@ import type { Key } from '../../../keys/keys.ts';
 import { checkRange, invalid, refuseUnknown, type OperationOptions } from '../../../options.ts';
 import type { Row } from '../../../ranges/rows.ts';
 import { DtpError } from '../../../wire/errors.ts';
-import type { WarningCode } from '../../../wire/warnings.ts';
 import type { Handle } from '../../../data/handle.ts';
 import type { Transaction } from '../../../transaction-api.ts';
 import type { ClusterClock } from '../clock.ts';
@@ -90,13 +89,6 @@ const blamed = new WeakMap<object, string>();
 export function blame(error: unknown, id: string): unknown {
   if (typeof error === 'object' && error !== null) blamed.set(error, id);
   return error;
-}
-
-const relays = new WeakMap<AbortSignal, Consumer>();
-
-/** Lets an adapter issue a warning through the relay that has called it with this signal. */
-export function warnThrough(signal: AbortSignal, text: string, code: WarningCode): void {
-  relays.get(signal)?.router.environment.warn?.(text, code);
 }
 
 const isPausedIn = async (tx: Transaction, { keys }: Consumer): Promise<boolean> =>
@@ -408,7 +400,6 @@ export class Relay<Message> implements Worker {
 
   async #publishInTime(messages: readonly RelayedMessage<Message>[]): Promise<void> {
     const controller = new AbortController();
-    relays.set(controller.signal, this.#consumer);
     const timer = this.#consumer.timer(this.#timeoutMs);
     try {
       const publish = (): unknown => this.#publish(messages, { signal: controller.signal });

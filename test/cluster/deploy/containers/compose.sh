@@ -35,12 +35,8 @@ step_remove() {
 
 step_install_earlier() {
   package=old dtp init --for compose --cluster shop
-  # That release asks for more open files than some machines allow.
-  { echo services:; printf "  %s: { ulimits: { nofile: $(ulimit -Hn) } }\n" n1 n2 n3; } >compose.override.yaml
-  # Its health check can time out on a busy machine.
   docker compose up --build --detach
   await has_members 3
-  rm compose.override.yaml
 }
 
 upgrade() {

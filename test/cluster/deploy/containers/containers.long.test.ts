@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { fifthRelease, released } from '../../../compat/released.ts';
+import { seventhRelease, released } from '../../../compat/released.ts';
 
 async function lab(...words: string[]): Promise<string> {
   const env = { ...process.env, NODE_EXTRA_CA_CERTS: process.env['DTP_CLUSTER_NPM_CERTS'] };
@@ -17,7 +17,7 @@ async function lab(...words: string[]): Promise<string> {
 
 let isUp = false;
 beforeAll(async () => {
-  const { directory } = await released(fifthRelease);
+  const { directory } = await released(seventhRelease);
   await lab('prepare', process.cwd(), directory);
   await lab('up', process.cwd(), directory);
   isUp = true;
@@ -32,7 +32,7 @@ it.for([
     'start install stuck_member',
     'larger_volumes drain_machine grow_and_shrink grow shrink restore lose_majority',
   ],
-])('%s: a new deployment, and the life of one from 0.5.0', async ([target, first, last]) => {
+])('%s: a new deployment, and the life of one from 0.7.0', async ([target, first, last]) => {
   const failed = [];
   for (const step of `${first} remove install_earlier upgrade kill lose_volume ${last}`.split(' ')) {
     try {

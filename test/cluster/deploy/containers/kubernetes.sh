@@ -32,9 +32,8 @@ step_remove() {
 }
 
 step_install_earlier() {
-  commands=$(package=old printed --cluster shop --namespace shop --image dtp:old --encrypt | sed '/update.sh/q')
+  commands=$(package=old printed --cluster shop --namespace shop --image dtp:old --encrypt --storage 100Gi --cpus 200m | sed '/update.sh/q')
   share_machine
-  sed -i 's/storage: 20Gi/storage: 100Gi/; s/cpu: "1"/cpu: 200m/' cluster.yaml
   kubectl create namespace shop
   kubectl label namespace shop pod-security.kubernetes.io/enforce=restricted
   eval "$commands"
