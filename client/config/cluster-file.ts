@@ -12,7 +12,7 @@ import type { Document, Path } from './document.ts';
 import { ClusterFileError, dotted, faultLine } from './fault.ts';
 import { isEncryptionOptions, sourceExamples, type EncryptionSettings } from './key-source.ts';
 import { expandPath } from './paths.ts';
-import { decodeText, fileBytesMax } from './text.ts';
+import { fileBytesMax, placeAt } from './text.ts';
 
 export const clusterFileName = 'cluster.config.json';
 /** Relative to the file, or to the current directory if there is no file. */
@@ -38,9 +38,13 @@ export class ClusterFile {
   /** @throws ClusterFileError if the file can't be read, or is not JSON with comments. */
   constructor(file: string) {
     this.file = file;
-    const decoded = decodeText(readBytes(file));
-    if (!('text' in decoded)) throw new ClusterFileError(faultLine(file, decoded.place, '', decoded.message));
-    const read = readDocument(decoded.text);
+    const text = new TextDecoder().decode(readBytes(file));
+    const invalid = text.search(/[\0\ufffd]/);
+    if (invalid >= 0)
+      throw new ClusterFileError(
+        faultLine(file, placeAt(text, invalid), '', 'is not valid UTF-8; save the file as UTF-8'),
+      );
+    const read = readDocument(text);
     if ('faults' in read) {
       const lines = read.faults.map(({ path: at, message, place }) => faultLine(file, place, dotted(at), message));
       throw new ClusterFileError(lines.join('\n'));

@@ -27,14 +27,13 @@ export type ReadDocument = { readonly document: Document } | { readonly faults: 
 export function readDocument(text: string): ReadDocument {
   const reader = new Reader(text);
   let root: ValueNode;
-  const unclosed = unclosedText(text);
-  if (unclosed !== undefined)
-    return { faults: [reader.fault([], 'the string that begins here has no closing quote on its line', unclosed)] };
   try {
     root = parse(text, { mode: 'jsonc', allowTrailingCommas: true }).body;
   } catch (error) {
     if (error instanceof RangeError) return { faults: [reader.fault([], 'is nested too deeply', 0)] };
-    return { faults: [reader.fault([], syntaxMessage(text, error as SyntaxFault), (error as SyntaxFault).offset)] };
+    const { message, offset } = error as Error & { readonly offset: number };
+    // The message ends with the position.
+    return { faults: [reader.fault([], `is not JSON: ${message.replace(/ \(\d+:\d+\)$/, '')}`, offset)] };
   }
   const content = reader.read(root, []);
   if (reader.faults.length > 0) return { faults: reader.faults };
@@ -100,41 +99,4 @@ class Reader {
     // `fromEntries` defines properties instead of assigning them, which is safe for `__proto__`.
     return Object.fromEntries(entries);
   }
-}
-
-interface SyntaxFault extends Error {
-  readonly offset: number;
-}
-
-const typographicQuotes = /[\u2018-\u201f\u00ab\u00bb]/;
-
-/** Describes a syntax error in terms of characters; the parser's own messages name tokens. */
-function syntaxMessage(text: string, { offset }: SyntaxFault): string {
-  const character = String.fromCodePoint(text.codePointAt(offset) ?? 0);
-  if (text.trim() === '') return 'the file is empty';
-  if (offset >= text.trimEnd().length)
-    return 'the file ends too early: a closing bracket, quote or comment end is missing';
-  if (typographicQuotes.test(character) || character === "'")
-    return `is not JSON: found ${character} where " is expected`;
-  // Unusual spaces, often pasted from web pages, and zero-width characters.
-  if (/[^\P{Z} ]|[\p{C}]/u.test(character)) {
-    const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0');
-    return `is not JSON: an invisible character (U+${code}) is here; remove it`;
-  }
-  const before = text.slice(0, offset).trimEnd().at(-1) ?? '';
-  if (/["\]}\w]/.test(before) && /["[{]/.test(character))
-    return 'is not JSON: a comma or a colon is missing before this';
-  const word = /^[\p{L}\p{N}_$.+-]+/u.exec(text.slice(offset))?.[0] ?? character;
-  return `is not JSON: ${word.slice(0, 40)} is not expected here${/^\p{L}/u.test(word) ? '; names and strings need "quotes"' : ''}`;
-}
-
-/**
- * Returns the offset of an unterminated string. The parser would read on into the following lines and report the wrong
- * position.
- */
-function unclosedText(text: string): number | undefined {
-  for (const { 0: token, 1: end, index } of text.matchAll(/\/\/.*|\/\*[^]*?\*\/|"(?:[^"\\\r\n]|\\.)*("?)/g)) {
-    if (token.startsWith('"') && end === '') return index;
-  }
-  return undefined;
 }

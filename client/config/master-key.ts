@@ -1,6 +1,6 @@
 /** Reads a master key in the forms in which tools and people write one, and refuses one that is not random. */
 import { keyBytes } from '../formats/encryption/cipher.ts';
-import { decodeText } from './text.ts';
+import { tryOr } from '../wire/try-or.ts';
 
 /** The message completes a sentence about the key's source. It never quotes the input. */
 export type ParsedKey = { readonly key: Buffer } | { readonly message: string };
@@ -16,10 +16,11 @@ export function parseMasterKey(input: Uint8Array): ParsedKey {
 
 /** Null for binary data. Random bytes often decode as UTF-16, but then not to ASCII. */
 function textIn(bytes: Buffer): string | null {
-  const decoded = decodeText(bytes);
-  if (!('text' in decoded)) return null;
-  const isUtf8 = bytes.toString().endsWith(decoded.text);
-  return (isUtf8 ? /^(\P{Cc}|\s)*$/u : /^[ -~\s]*$/).test(decoded.text) ? decoded.text : null;
+  for (const encoding of ['utf-8', 'utf-16le', 'utf-16be']) {
+    const text = tryOr(() => new TextDecoder(encoding, { fatal: true }).decode(bytes), null);
+    if (text !== null && (encoding === 'utf-8' ? /^(\P{Cc}|\s)*$/u : /^[ -~\s]*$/).test(text)) return text;
+  }
+  return null;
 }
 
 /** An editor or `echo` may have added a line break. */

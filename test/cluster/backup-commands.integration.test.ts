@@ -34,7 +34,7 @@ it('an import conflicts only with different values, and ignores no option', asyn
   expect(await cluster.dtp('import', 'all.jsonl', '--to-line', '1')).toMatchObject(ending(64, '--to-line is for CSV'));
 });
 
-it('an import accepts the export of an empty range, and reports keys that differ from 0.2.0', async () => {
+it('an import accepts the export of an empty range, and keeps a key as it is spelled', async () => {
   const { cluster, db, at } = await start();
   for (const file of ['none.jsonl', 'none.csv']) {
     expect(await cluster.dtp('export', file, '--prefix', 'none')).toMatchObject({ code: 0 });
@@ -42,7 +42,7 @@ it('an import accepts the export of an empty range, and reports keys that differ
   }
   writeFileSync(at('releases.csv'), 'release,users\n3.10,NA\n');
   const words = ['import', 'releases.csv', '--key', 'release', '--empty', 'NA'];
-  expect(await cluster.dtp(...words)).toMatchObject(ending(0, '--legacy-conversion'));
+  expect(await cluster.dtp(...words)).toMatchObject({ code: 0 });
   expect(await db.get('3.10')).toEqual({ release: '3.10' });
 });
 

@@ -12,7 +12,6 @@ import type { Shape } from '../../wire/placement/full-view.ts';
 import { withScheme } from '../../wire/transport/scheme.ts';
 import { ClusterFile } from '../../config/cluster-file.ts';
 import { ClusterFileError } from '../../config/fault.ts';
-import { decodeText } from '../../config/text.ts';
 import { replaceFile } from '../../files/replace-file.ts';
 
 type Members = Pick<Shape, 'members' | 'replicationFactor'>;
@@ -23,7 +22,7 @@ export function writeMembers(file: string, shape: Members): void {
   const ids = nodes.map(({ id }) => id);
   const members = shape.members.map((member) => ({ ...member, url: withScheme(member.url, hasTlsUrls) }));
   try {
-    const { text } = decodeText(readFileSync(file)) as { text: string };
+    const text = new TextDecoder().decode(readFileSync(file));
     const written = withMembers(text, ids, { ...shape, members });
     if (written !== text) replaceFile(realpathSync(file), written);
   } catch (error) {

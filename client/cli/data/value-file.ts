@@ -1,5 +1,6 @@
 /** Reads a value from a file or standard input: JSON or text in UTF-8 or UTF-16, or bytes. */
 import { createReadStream } from 'node:fs';
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
 import { limits } from '../../index.ts';
 import { InputError } from '../exit-codes.ts';
 import { size } from '../output/terminal.ts';
@@ -25,16 +26,13 @@ export async function readValue(file: string, requested: Kind | undefined): Prom
       `${name} is empty: nothing was written. To write an empty string, use: dtp set KEY --string ""`,
     );
   }
-  const encoding = encodingOf(bytes);
+  const encoding = getBOMEncoding(bytes) ?? 'utf-8';
   const kind = requested ?? (encoding === 'utf-8' && bytes.includes(0) && !/\.json$/i.test(file) ? 'bytes' : 'JSON');
   if (kind === 'bytes') return { value: withinLimit(new Uint8Array(bytes), bytes.length, name), kind };
-  // Without a byte-order mark, UTF-16 of Latin text is also valid UTF-8, with a zero after every letter. So is UTF-32 as UTF-16.
-  if (/^(fffe0000|0000feff)/.test(bytes.toString('hex', 0, 4)) || (encoding === 'utf-8' && isUnmarkedUtf16(bytes))) {
-    throw new InputError(
-      `${name} looks like UTF-32, or UTF-16 without a byte-order mark: nothing was written. ${encodingAdvice}`,
-    );
-  }
   const text = decode(bytes, encoding, name);
+  // UTF-16 without a mark is also valid UTF-8.
+  if (text.slice(0, 2).includes('\0'))
+    throw new InputError(`${name} starts with zero bytes: nothing was written. ${encodingAdvice}`);
   return { value: kind === 'text' ? withinLimit(text, Buffer.byteLength(text), name) : valueIn(text, name), kind };
 }
 
@@ -71,17 +69,6 @@ function tooLarge(name: string, actualSize: string): InputError {
   return new InputError(
     `${name} has ${actualSize}, but the limit for a value is ${size(limits.valueBytesMax)}: nothing was written. ${advice}`,
   );
-}
-
-function isUnmarkedUtf16(bytes: Buffer): boolean {
-  const head = bytes.toString('hex', 0, 16);
-  return /^(?:(?!00)..00){2,}$|^(?:00(?!00)..){2,}$/.test(head);
-}
-
-/** Detects the byte-order mark that Windows shells write. */
-function encodingOf(bytes: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' {
-  if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'utf-16le';
-  return bytes[0] === 0xfe && bytes[1] === 0xff ? 'utf-16be' : 'utf-8';
 }
 
 /** Removes the byte-order mark and changes nothing else, including line endings. */

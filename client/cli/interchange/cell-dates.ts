@@ -1,4 +1,5 @@
 /** Parses dates as spreadsheets and people write them. */
+import { tryOr } from '../../wire/try-or.ts';
 import { InputError } from '../exit-codes.ts';
 
 export const dateOrders = ['dmy', 'mdy', 'ymd'] as const;
@@ -10,8 +11,6 @@ export interface DateOptions {
   readonly zone?: string | undefined;
   /** The earliest year that a two-digit year can mean. */
   readonly firstYear?: number | undefined;
-  /** Converts cells as 0.2.0 did, even where that loses information. */
-  readonly legacyConversion?: boolean | undefined;
 }
 
 /** Returned for a cell that is a date but needs an option to be read. */
@@ -25,7 +24,6 @@ export class Ambiguity {
 
 const months = 'january february march april may june july august september october november december'.split(' ');
 const weekdays = 'sunday monday tuesday wednesday thursday friday saturday'.split(' ');
-const dayMs = 86_400_000;
 const offset = /^(?:z|utc|gmt)?(?:([+-])([01]\d):?([0-5]\d)?)?$/i;
 const part = String.raw`(\d{1,4}|[a-z]{3,9})(?:st|nd|rd|th)?`;
 const weekday = String.raw`((?:mon|tue|wed|thu|fri|sat|sun)[a-z]*),?\s`;
@@ -42,7 +40,7 @@ export function hasLocalTime(text: string): boolean {
 export function readDate(
   text: string,
   order: DateOrder,
-  { dateOrder, zone, firstYear, legacyConversion }: DateOptions,
+  { dateOrder, zone, firstYear }: DateOptions,
   hasLocalDays: boolean,
 ): Date | Ambiguity | undefined {
   const match = form.exec(text);
@@ -61,8 +59,7 @@ export function readDate(
   if (y.length === 2 && firstYear === undefined)
     return new Ambiguity('has a two-digit year. Give the earliest possible year, such as --first-year 1950');
   // "Wedding 5 May 2025" is text, and a wrong weekday means that the date is misread.
-  const isOtherDay = dayName !== undefined && !weekdays[day.getUTCDay()]?.startsWith(dayName.toLowerCase());
-  if (isOtherDay && legacyConversion !== true) return undefined;
+  if (dayName !== undefined && !weekdays[day.getUTCDay()]?.startsWith(dayName.toLowerCase())) return undefined;
   if (hour === undefined) return hasLocalDays && zone !== undefined ? inZone(day.getTime(), zone) : day;
   const hours = half === undefined ? Number(hour) : (Number(hour) % 12) + (/p/i.test(half) ? 12 : 0);
   const localMs = day.setUTCHours(hours, Number(minute), Number(second), Number(fraction.padEnd(3, '0').slice(0, 3)));
@@ -73,36 +70,20 @@ export function readDate(
 }
 
 function inZone(localMs: number, zone: string): Date | Ambiguity {
-  const offsets = new Set([localMs - dayMs, localMs + dayMs].map((ms) => offsetMsAt(ms, zone)));
-  const [only, other] = [...offsets].filter((ms) => offsets.size === 1 || offsetMsAt(localMs - ms, zone) === ms);
-  if (only !== undefined && other === undefined) return new Date(localMs - only);
-  return new Ambiguity(
-    `${only === undefined ? 'does not exist' : 'occurs twice'} in ${zone} because of a clock change. Add its offset, such as +01:00`,
-  );
-}
-
-const formats = new Map<string, Intl.DateTimeFormat>();
-
-function offsetMsAt(ms: number, zone: string): number {
-  const [, sign, hours = 0, minutes = 0, seconds = 0] =
-    offset.exec(zone) ?? /GMT([+-])(\d\d):(\d\d)(?::(\d\d))?/.exec(formatOf(zone).format(ms)) ?? [];
-  return (sign === '-' ? -1_000 : 1_000) * (Number(hours) * 3_600 + Number(minutes) * 60 + Number(seconds));
-}
-
-function formatOf(timeZone: string): Intl.DateTimeFormat {
-  // Intl accepts these, but takes BST for Bangladesh, IST for India and CST for Chicago.
-  if (/^(ACT|ART|AST|BST|CST|ECT|IST|NST|SST)$/i.test(timeZone)) {
-    const advice = 'Use a name such as Europe/London, or an offset such as +01:00';
-    throw new InputError(`--zone ${timeZone} is the abbreviation of several time zones. ${advice}`, 'usage');
+  const fixed = offset.exec(zone);
+  if (fixed !== null) {
+    const [, sign, hours = 0, minutes = 0] = fixed;
+    return new Date(localMs - (sign === '-' ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes)));
   }
-  try {
-    const format = formats.get(timeZone) ?? new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
-    formats.set(timeZone, format);
-    return format;
-  } catch {
+  const local = Temporal.Instant.fromEpochMilliseconds(localMs).toZonedDateTimeISO('UTC').toPlainDateTime();
+  const only = tryOr(() => local.toZonedDateTime(zone, { disambiguation: 'reject' }), null);
+  if (only !== null) return new Date(only.epochMilliseconds);
+  const nearest = tryOr(() => local.toZonedDateTime(zone), null);
+  if (nearest === null)
     throw new InputError(
-      `--zone takes UTC, an offset such as +01:00, or a name such as Europe/Berlin, not ${timeZone}`,
+      `--zone takes UTC, an offset such as +01:00, or a name such as Europe/Berlin, not ${zone}`,
       'usage',
     );
-  }
+  const problem = nearest.toPlainDateTime().equals(local) ? 'occurs twice' : 'does not exist';
+  return new Ambiguity(`${problem} in ${zone} because of a clock change. Add its offset, such as +01:00`);
 }

@@ -15,7 +15,7 @@ export interface NumberSyntax {
 
 /** Postal codes, phone numbers and card numbers, which would lose digits or a sign as numbers. */
 export function isCode(cell: string): boolean {
-  return /^\s*((0\d+|-?\d{16,})([.,]\d+)?|\+\d[\d ]{6,})\s*$/.test(cell);
+  return /^((0\d+|-?\d{16,})([.,]\d+)?|\+\d[\d ]{6,})$/.test(cell.trim());
 }
 
 /** Returns a function that gives a cell in JavaScript's notation, or undefined if the cell is not a number. */

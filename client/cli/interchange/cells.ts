@@ -44,8 +44,8 @@ export interface Reading {
   readonly withLocalDays?: () => Reading;
 }
 
-export function textReading({ isExport, legacyConversion }: CellOptions): Reading {
-  return { type: 'text', read: isExport === true || legacyConversion === true ? unguard : (cell) => cell };
+export function textReading({ isExport }: CellOptions): Reading {
+  return { type: 'text', read: isExport === true ? unguard : (cell) => cell };
 }
 
 function numberReading(syntax: NumberSyntax, isMarkGiven: boolean): Reading {
@@ -107,9 +107,9 @@ export function readingsOf(
     case 'guarded':
       return [{ type: 'text', read: unguardThroughout }];
     case 'number': {
-      const { decimal, isExport, legacyConversion } = options;
+      const { decimal, isExport } = options;
       // An export of 0.2.0 leaves a text column untyped unless it matches the basic syntax.
-      const isBasic = legacyConversion === true || (source === 'cells' && isExport === true);
+      const isBasic = source === 'cells' && isExport === true;
       const level = isBasic ? 'basic' : source === 'cells' ? 'programs' : 'declared';
       if (decimal !== undefined) return [numberReading({ decimal, isGrouped: true, level }, true)];
       // An export has no thousands separators, so its 1.234 is not ambiguous.

@@ -50,19 +50,19 @@ export class ColumnSurvey {
   readonly #trials: Trial[];
   readonly #column: SurveyedColumn;
   readonly #options: CellOptions;
-  readonly #isChecked: boolean;
   #cells = 0;
   #hasCodes = false;
   #hasLocalTimes = false;
+  /** The first cell that is neither a code nor of an inferred type. */
+  #firstText: Pick<Finding, 'line' | 'cell'> | undefined;
 
   constructor(column: SurveyedColumn, options: CellOptions) {
     this.#column = column;
     this.#options = options;
-    this.#isChecked = column.declared === undefined && options.legacyConversion !== true;
     const readings = column.declared ?? inferredTypes.flatMap((type) => readingsOf(type, options, 'cells'));
     this.#trials = readings.map((reading) => ({
       reading,
-      check: this.#isChecked ? reading.createCheck?.(column.name) : undefined,
+      check: column.declared === undefined ? reading.createCheck?.(column.name) : undefined,
       matches: 0,
       rivals: new Map(),
     }));
@@ -70,9 +70,10 @@ export class ColumnSurvey {
 
   /** Takes a cell that is not empty. */
   add(cell: string, line: number): void {
-    this.#hasCodes ||= this.#column.declared === undefined && isCode(cell);
-    if (this.#hasCodes) return;
+    const isCodeCell = this.#column.declared === undefined && isCode(cell);
+    this.#hasCodes ||= isCodeCell;
     this.#cells++;
+    if (isCodeCell || (this.#hasCodes && !this.#isInferredKey)) return;
     this.#hasLocalTimes ||= this.#options.zone !== undefined && hasLocalTime(cell.trim());
     for (const trial of this.#trials) {
       this.#try(trial, cell, line);
@@ -85,6 +86,16 @@ export class ColumnSurvey {
         earlier.rivals.set(trial, { line, cell, reason });
       }
     }
+    if (this.#trials.every(({ value }) => value === mismatch)) this.#firstText ??= { line, cell };
+  }
+
+  /** The key on this line, if it is text and all those before it are not. */
+  onlyTextKeyOn(line: number): string | undefined {
+    return this.#isInferredKey && this.#cells > 1 && this.#firstText?.line === line ? this.#firstText.cell : undefined;
+  }
+
+  get #isInferredKey(): boolean {
+    return this.#column.isKey === true && this.#column.declared === undefined;
   }
 
   get verdict(): Verdict {
@@ -94,7 +105,7 @@ export class ColumnSurvey {
       const text = { reading: textReading(this.#options) };
       const isMostlyText = best.matches === 0 || (best.mismatch !== undefined && 2 * best.matches < this.#cells);
       if (this.#hasCodes || isMostlyText) return text;
-      // A mismatch among dates is still reported: it is usually a row of totals.
+      // A mismatch among dates is still reported: it is usually a typing error.
       if (best.changesKey === true && (reading.type !== 'date' || best.mismatch === undefined)) return text;
       if (check?.loss !== undefined) return { ...text, loss: { ...check.loss, type: reading.type } };
     }
@@ -106,8 +117,7 @@ export class ColumnSurvey {
       return { reading, problem: { ...check.ambiguity, reason: `${check.ambiguity.reason}. ${advice}` } };
     }
     // Programs omit the time at midnight, so a day among local times is local too.
-    const hasLocalDays = this.#hasLocalTimes && this.#options.legacyConversion !== true;
-    return { reading: (hasLocalDays ? reading.withLocalDays?.() : undefined) ?? reading };
+    return { reading: (this.#hasLocalTimes ? reading.withLocalDays?.() : undefined) ?? reading };
   }
 
   #try(trial: Trial, cell: string, line: number): void {
@@ -123,7 +133,6 @@ export class ColumnSurvey {
     if (!isWord) trial.matches++;
     if (value instanceof Ambiguity) trial.ambiguity ??= { line, cell, reason: value.reason };
     trial.check?.add(cell.trim(), line);
-    if (this.#isChecked && this.#column.isKey === true)
-      trial.changesKey ||= isWord || String(keyPartOf(value)) !== cell.trim();
+    if (this.#isInferredKey) trial.changesKey ||= isWord || String(keyPartOf(value)) !== cell.trim();
   }
 }

@@ -46,7 +46,6 @@ export class CellReader {
   readonly #own: Option;
   readonly #others: readonly Option[];
   readonly #loss: Verdict['loss'];
-  readonly #legacy: Verdict | undefined;
   /** That of the latest cell with a value. */
   #reading: Reading;
 
@@ -58,12 +57,20 @@ export class CellReader {
     this.#own = this.#optionOf(verdict, column.role !== 'expiresAt');
     this.#others = [...column.otherSurveys.values()].map((survey) => this.#optionOf(survey.verdict, false));
     this.#loss = verdict.loss;
-    this.#legacy = column.legacySurvey?.verdict;
     this.#reading = verdict.reading;
   }
 
   get type(): CellType {
     return this.#reading.type;
+  }
+
+  /** Why the last line may be no record, whatever type a schema asks for. */
+  get totalsProblem(): string | undefined {
+    const line = this.#findings.lastLine;
+    const cell = this.column.survey.onlyTextKeyOn(line);
+    if (cell === undefined) return undefined;
+    const advice = `. For a row of totals, use --to-line ${line - 1}; or keep the column as text with ${this.#typeOption('text')}`;
+    return this.#message({ line, cell, reason: 'is text, unlike all other keys' }, advice);
   }
 
   /** Why the column cannot be read without a schema. */
@@ -75,13 +82,6 @@ export class CellReader {
     if (this.#loss === undefined) return undefined;
     const advice = `, so the column stays text. To convert it, use ${this.#typeOption(this.#loss.type)}.`;
     return this.#message(this.#loss, this.type === 'text' ? advice : `, but the schema asks for a ${this.type}.`);
-  }
-
-  /** How 0.2.0 read this key column. Undefined if it refused the column, or if a schema has chosen the type. */
-  get legacyReading(): Reading | undefined {
-    return this.#legacy?.problem === undefined && this.#reading === this.#own.reading
-      ? this.#legacy?.reading
-      : undefined;
   }
 
   /** For a cell that has a value, or whose column is nullable. */

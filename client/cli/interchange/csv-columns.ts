@@ -10,7 +10,7 @@ import {
 } from './cells.ts';
 import { ColumnSurvey } from './column-survey.ts';
 import { isBlank } from './csv-records.ts';
-import { indexOfColumn, nameIn, type Table } from './csv-table.ts';
+import { columnsNamed, nameIn, type Table } from './csv-table.ts';
 import type { KeyOptions } from './entry.ts';
 import { errorAt, type TextFile } from './text-file.ts';
 
@@ -29,8 +29,6 @@ export interface Column {
   readonly isNullable: boolean;
   readonly emptyMarkers: readonly string[];
   readonly survey: ColumnSurvey;
-  /** For a column that --key names: how 0.2.0 read it. */
-  readonly legacySurvey: ColumnSurvey | undefined;
   /** The types that a schema may ask for. None if the column declares its type. */
   readonly otherSurveys: ReadonlyMap<CellType, ColumnSurvey>;
 }
@@ -50,13 +48,23 @@ export function columnsOf(file: TextFile, table: Table, given: ColumnOptions): {
   const isOwn = given.key === undefined;
   const options = { ...given, isExport: isOwn || (line === 1 && headings[0] === ownColumns.key) };
   const indexOf = (name: string, flag: string): number => {
-    const index = indexOfColumn(headings, name);
-    if (index < 0) throw errorAt(file, line, null, `there is no column "${name}", which ${flag} names`);
-    return index;
+    const [index, other] = columnsNamed(headings, name);
+    if (index === undefined) throw errorAt(file, line, null, `there is no column "${name}", which ${flag} names`);
+    if (other === undefined || headings[index] === headings[other]) return index;
+    throw errorAt(
+      file,
+      line,
+      null,
+      `${flag} ${name} may mean the column "${headings[index]}" or "${headings[other]}". Spell it as the file does`,
+    );
   };
   const keyIndexes = (options.key ?? [ownColumns.key]).map((name) => indexOf(name, '--key'));
   const types = new Map(
     [...(options.type ?? [])].flatMap(([name, type]) => (name === '*' ? [] : [[indexOf(name, '--type'), type]])),
+  );
+  // Another name is that of a field inside a cell.
+  const dropped = (options.dropField ?? []).flatMap((name) =>
+    columnsNamed(headings, name).length > 0 ? indexOf(name, '--drop-field') : [],
   );
   const markers = (options.empty ?? []).map((option) => {
     const [, name, text = option] = /^(.+)=(.+)$/s.exec(option) ?? [];
@@ -74,12 +82,9 @@ export function columnsOf(file: TextFile, table: Table, given: ColumnOptions): {
     const isGuarded = inHeading === 'guarded' && declared === 'text';
     const type = typesOfRoles[role] ?? (isGuarded ? 'guarded' : declared);
     const source = inHeading === undefined ? 'option' : 'heading';
-    const surveyWith = (each: CellOptions): ColumnSurvey =>
-      new ColumnSurvey({ name, isKey, declared: type && readingsOf(type, each, source) }, each);
     const otherTypes = options.validatorOf !== undefined && type === undefined ? cellTypes : [];
     const surveyAs = (each: CellType): ColumnSurvey =>
       new ColumnSurvey({ name, isKey, declared: readingsOf(each, options, 'schema') }, options);
-    const needsComparison = isKey && !isOwn && options.legacyConversion !== true;
     return {
       index,
       name,
@@ -89,13 +94,14 @@ export function columnsOf(file: TextFile, table: Table, given: ColumnOptions): {
       emptyMarkers: markers
         .filter((marker) => (marker.index === undefined ? !isKey : marker.index === index))
         .map(({ text }) => text),
-      survey: surveyWith(options),
-      legacySurvey: needsComparison ? surveyWith({ ...options, legacyConversion: true }) : undefined,
+      survey: new ColumnSurvey({ name, isKey, declared: type && readingsOf(type, options, source) }, options),
       otherSurveys: new Map(otherTypes.map((each) => [each, surveyAs(each)])),
     };
   };
 
-  const all = headings.flatMap((heading, index) => (isBlank(heading) ? [] : [columnOf(heading, index)]));
+  const all = headings.flatMap((heading, index) =>
+    isBlank(heading) || (dropped.includes(index) && !keyIndexes.includes(index)) ? [] : [columnOf(heading, index)],
+  );
   const names = new Set<string>();
   for (const { name, index } of all) {
     if (names.has(name)) throw errorAt(file, line, `${index + 1} (${name})`, 'two columns have this name. Rename one');

@@ -10,7 +10,6 @@ import { isBlank, isQuoted, QuoteError, recordsOf, type CsvRecord } from './csv-
 import { CsvValues } from './csv-values.ts';
 import { findTable, type Table, type TableOptions } from './csv-table.ts';
 import { InvalidRecord, rowOf, versionFieldsOf, withPrefix } from './entry.ts';
-import { KeyChanges } from './key-changes.ts';
 import { errorAt, lineEnd, type TextFile } from './text-file.ts';
 
 export interface CsvOptions extends TableOptions, ColumnOptions {
@@ -28,8 +27,6 @@ export class CsvReader {
   readonly #keyColumns: Column[];
   readonly #readers = new Map<Column, CellReader>();
   readonly #values = new CsvValues();
-  readonly #warnings: string[] = [];
-  readonly #keyChanges = new KeyChanges();
 
   static async open(file: TextFile, options: CsvOptions): Promise<CsvReader> {
     const table = await findTable(file, options);
@@ -58,8 +55,7 @@ export class CsvReader {
 
   /** Complete once the rows have been read. */
   get warnings(): string[] {
-    const losses = [...this.#readers.values()].flatMap(({ warning }) => warning ?? []);
-    return [...this.#warnings, ...losses, ...this.#keyChanges.warnings];
+    return [...this.#readers.values()].flatMap(({ warning }) => warning ?? []);
   }
 
   async *rows(): AsyncGenerator<Row[]> {
@@ -85,9 +81,7 @@ export class CsvReader {
   /** `quoteError` is set on the second attempt, without quoting. It is thrown if the file has quoted cells after all. */
   async #survey(quoteError?: QuoteError): Promise<this> {
     let lastLine = 0;
-    let rows = 0;
-    /** For each row, its index cell minus its position. One offset of 0 or 1 means that the index numbers the rows. */
-    const indexOffsets = new Set<number | 'blank'>();
+    let isFirstColumnBlank = true;
     const paddedKeys = new Map<Column, Problem>();
     if (quoteError !== undefined && this.#hasQuotedCell(this.#table.header)) throw quoteError;
     for await (const records of this.#records()) {
@@ -95,44 +89,40 @@ export class CsvReader {
         const { line, cells } = record;
         if (quoteError !== undefined && this.#hasQuotedCell(record)) throw quoteError;
         this.#checkShape(record);
-        const first = cells[0] ?? '';
-        if (this.#table.hasIndex && indexOffsets.size < 2)
-          indexOffsets.add(isBlank(first) ? 'blank' : /^(0|[1-9]\d*)$/.test(first) ? Number(first) - rows : NaN);
-        [lastLine, rows] = [line, rows + 1];
+        isFirstColumnBlank &&= isBlank(cells[0] ?? '');
+        lastLine = line;
         for (const column of this.#columns) {
           const cell = this.#cellOf(record, column);
           if (cell === '') continue;
           column.survey.add(cell, line);
-          column.legacySurvey?.add(cell, line);
           // Only these two types have several readings, of which the whole column selects one.
           column.otherSurveys.get('number')?.add(cell, line);
           column.otherSurveys.get('date')?.add(cell, line);
-          if (column.legacySurvey !== undefined && cell !== cell.trim() && !paddedKeys.has(column))
+          if (
+            column.role !== 'key' &&
+            this.#keyColumns.includes(column) &&
+            cell !== cell.trim() &&
+            !paddedKeys.has(column)
+          )
             paddedKeys.set(column, { line, cell, reason: 'is a key with spaces around it' });
         }
       }
     }
-    if (this.#table.hasIndex) this.#dropRowNumbers([...indexOffsets]);
+    // A spreadsheet whose table starts in its second column.
+    if (this.#table.hasIndex && isFirstColumnBlank)
+      this.#columns = this.#columns.filter((each) => each.index > 0 || this.#keyColumns.includes(each));
     for (const column of this.#columns) {
       const padded = this.#options.spaces === undefined ? paddedKeys.get(column) : undefined;
       const isKey = this.#keyColumns.includes(column);
       this.#readers.set(column, new CellReader(this.#file, column, { isKey, lastLine, padded }));
     }
     // Report all problems at once: the file may take long to read. A schema may still resolve those of inferred types.
-    const problems = [...this.#readers].flatMap(([{ otherSurveys }, { problem }]) =>
-      otherSurveys.size > 0 ? [] : (problem ?? []),
+    const problems = [...this.#readers].flatMap(
+      ([{ otherSurveys }, { problem, totalsProblem }]) =>
+        totalsProblem ?? (otherSurveys.size > 0 ? [] : (problem ?? [])),
     );
     if (problems.length > 0) throw new InputError(problems.join('\n'));
     return this;
-  }
-
-  #dropRowNumbers([offset = 'blank', other]: readonly (number | 'blank')[]): void {
-    const [column, ...rest] = this.#columns;
-    if (column === undefined || this.#keyColumns.includes(column)) return;
-    if (other !== undefined || ![0, 1, 'blank'].includes(offset)) return;
-    this.#columns = rest;
-    if (offset !== 'blank')
-      this.#warnings.push('The first column has no name and only numbers the rows. It is skipped.');
   }
 
   /** In a tab-separated file, `"Best" screen` is plain text. Any other cell that starts with a quote may be quoted. */
@@ -193,13 +183,7 @@ export class CsvReader {
   /** Call it after the value has been read, because a key part has the type of its field. */
   #keyPartsOf(record: CsvRecord): unknown[] {
     const readers = this.#keyColumns.map((column) => this.#readers.get(column) as CellReader);
-    const parts = readers.map((reader) => keyPartOf(reader.again(this.#keyCellOf(record, reader.column))));
-    const old = readers.flatMap(({ column, legacyReading }) =>
-      legacyReading === undefined ? [] : [keyPartOf(legacyReading.read((record.cells[column.index] ?? '').trim()))],
-    );
-    // Otherwise 0.2.0 refused the file.
-    if (old.length === parts.length) this.#keyChanges.compare(parts, old, record.line);
-    return parts;
+    return readers.map((reader) => keyPartOf(reader.again(this.#keyCellOf(record, reader.column))));
   }
 
   #rowOf(record: CsvRecord): Row {
@@ -225,7 +209,8 @@ export class CsvReader {
       const value = 'value' in own ? own.value : this.#values.of(fields, validator, this.#options);
       const key = 'key' in own ? asWritten : (this.#keyPartsOf(record) as Key);
       const expiresAt = (own.expiresAt as Date | null) ?? undefined;
-      return rowOf({ key, value, expiresAt, ...versions }, line, this.#options);
+      const keyFields = this.#keyColumns.flatMap((column) => this.#values.fieldOf(column));
+      return rowOf({ key, value, expiresAt, ...versions, keyFields }, line, this.#options);
     } catch (error) {
       if (error instanceof CellError || !(error instanceof DtpError || error instanceof InputError)) throw error;
       const longest = this.#columns.reduce((a, b) =>

@@ -18,6 +18,8 @@ export interface CsvRecord {
   readonly cells: readonly string[];
   /** The text of the record, if it was requested. */
   readonly raw?: string | undefined;
+  /** Kept by `isQuoted`. */
+  quoting?: readonly string[];
 }
 
 export interface Position {
@@ -28,6 +30,9 @@ export interface Position {
 /** The file does not follow the quoting style. */
 export class QuoteError extends InputError {}
 
+/** The characters in which the header is searched. A row needs no more cells than that. */
+export const headLength = 256 * 1_024;
+
 export const isBlank = (cell: string): boolean => cell.trim() === '';
 export const lengthInLines = (cells: readonly string[]): number => cells.reduce((sum, cell) => sum + linesIn(cell), 1);
 
@@ -36,6 +41,8 @@ function parserOptions({ separator, quoting, isPadded }: Dialect): Options {
     relax_column_count: true,
     record_delimiter: ['\r\r\n', '\r\n', '\n', '\r'],
     max_record_size: recordLengthMax,
+    // That size counts only the text of cells, so the separators of further ones must become text.
+    ignore_last_delimiters: headLength,
     delimiter: separator,
     trim: isPadded,
     quote: quoting === 'none' ? false : '"',
@@ -50,9 +57,11 @@ export function firstRecord(text: string, dialect: Dialect, more: Options = {}):
 }
 
 /** Needs the record's raw text. Parses it again, because the parser is several times slower when it reports quoting. */
-export function isQuoted({ raw = '', cells }: CsvRecord, index: number, dialect: Dialect): boolean {
-  if (!raw.includes(`"${cells[index]}"`)) return false;
-  return firstRecord(raw, dialect, { cast: (_cell, { quoting }) => String(quoting) })?.[index] === 'true';
+export function isQuoted(record: CsvRecord, index: number, dialect: Dialect): boolean {
+  const { raw = '' } = record;
+  record.quoting ??=
+    (raw.includes('"') && firstRecord(raw, dialect, { cast: (_cell, { quoting }) => String(quoting) })) || [];
+  return record.quoting[index] === 'true';
 }
 
 /** The parser drops every backslash inside quotes, but R writes `"my\temp"` without escaping it. */
@@ -65,9 +74,11 @@ function keepBackslashes(cells: string[], raw: string, dialect: Dialect): string
 }
 
 function quoteError(file: TextFile, line: number, error: CsvError): QuoteError {
-  const cause = /NOT_CLOSED|MAX_RECORD/.test(error.code)
-    ? 'this cell has no closing quote.'
-    : 'a quote is misplaced. Standard CSV doubles a quote and encloses the cell: "a 5"" disk".';
+  const isLong = error.code === 'CSV_MAX_RECORD_SIZE';
+  const cause =
+    isLong || error.code === 'CSV_QUOTE_NOT_CLOSED'
+      ? `this cell has no closing quote${isLong ? ', or its row is far larger than a value may be' : ''}.`
+      : 'a quote is misplaced. Standard CSV doubles a quote and encloses the cell: "a 5"" disk".';
   const advice =
     'Use --quotes none if quotes are ordinary characters in this file, --quotes backslash if it writes \\", ' +
     'or --quotes relaxed if it mixes quoted cells with unescaped quotes';

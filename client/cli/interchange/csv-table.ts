@@ -1,7 +1,15 @@
 /** Locates the table in a CSV file. The header is the row that names the key columns, and it determines the separator. */
 import { InputError } from '../exit-codes.ts';
 import { ownColumns, typedHeading } from './cells.ts';
-import { firstRecord, isBlank, lengthInLines, type CsvRecord, type Dialect, type Position } from './csv-records.ts';
+import {
+  firstRecord,
+  headLength,
+  isBlank,
+  lengthInLines,
+  type CsvRecord,
+  type Dialect,
+  type Position,
+} from './csv-records.ts';
 import type { KeyOptions } from './entry.ts';
 import type { Quoting } from './format.ts';
 import { unguard } from './formula-guard.ts';
@@ -22,6 +30,8 @@ interface Candidate extends Dialect {
   readonly header: CsvRecord;
   /** Where the records start. */
   readonly start: Position;
+  /** The line goes on beyond the text that was searched. */
+  readonly isCut: boolean;
 }
 
 export interface Table extends Candidate {
@@ -32,7 +42,6 @@ export interface Table extends Candidate {
 }
 
 const separators = [',', ';', '\t', '|'];
-const headLength = 256 * 1_024;
 const titleLinesMax = 50;
 
 const width = ({ header }: Candidate): number => header.cells.filter((cell) => !isBlank(cell)).length;
@@ -43,23 +52,43 @@ export function nameIn(heading: string): string {
   return unguard(typedHeading.exec(heading.trim())?.[1] ?? heading.trim());
 }
 
-export const folded = (text: string): string => text.normalize().toLowerCase();
+export const lettersOf = (text: string): string =>
+  text
+    .normalize()
+    .toLowerCase()
+    .replace(/[^\p{L}\p{M}\p{N}]/gu, '');
 
-/** Returns -1 if there is no such column. An exact match wins over one that ignores case. */
-export function indexOfColumn(headings: readonly string[], name: string): number {
-  const names = headings.map(nameIn);
-  return names.includes(name) ? names.indexOf(name) : names.map(folded).indexOf(folded(name));
+/** From the strictest to the loosest. A name without letters, such as #, has no loose spelling. */
+const spellings: readonly ((text: string) => string)[] = [
+  (text) => text,
+  (text) => text.normalize().toLowerCase(),
+  (text) => lettersOf(text) || text,
+];
+
+/** The items whose names are spelled most like this one. */
+export function closestTo<Item>(name: string, items: readonly Item[], nameOf: (item: Item) => string): Item[] {
+  for (const spell of spellings) {
+    const wanted = spell(name);
+    const found = items.filter((item) => spell(nameOf(item)) === wanted);
+    if (found.length > 0) return found;
+  }
+  return [];
 }
+
+/** The positions of the columns that the name may mean. */
+export const columnsNamed = (headings: readonly string[], name: string): number[] =>
+  closestTo(name, [...headings.keys()], (index) => nameIn(headings[index] as string));
 
 function withIndexName(cells: readonly string[]): readonly string[] {
   if (!isBlank(cells[0] ?? '')) return cells;
+  const names = new Set(cells.map((cell) => nameIn(cell).toLowerCase()));
   let name = 'index';
-  while (indexOfColumn(cells, name) >= 0) name = `_${name}`;
+  while (names.has(name)) name = `_${name}`;
   return [name, ...cells.slice(1)];
 }
 
 export async function findTable(file: TextFile, options: TableOptions): Promise<Table> {
-  const head = await headOf(file, headLength);
+  const head = await headOf(file, headLength + 1);
   const table = chooseHeader(file, candidatesIn(head, options), options);
   const cells = options.columns ?? withIndexName(table.header.cells);
   const unquoted = head.slice(table.start.offset).replace(/"[^"]*"?/g, '');
@@ -73,8 +102,14 @@ export async function findTable(file: TextFile, options: TableOptions): Promise<
 
 function candidatesWithKey(candidates: readonly Candidate[], options: TableOptions): Candidate[] {
   const { columns, key = [ownColumns.key] } = options;
-  const hasKey = (cells: readonly string[]): boolean => key.every((name) => indexOfColumn(cells, name) >= 0);
-  const named = candidates.filter(({ header }) => hasKey(columns ?? header.cells));
+  const hasKey = (cells: readonly string[]): boolean => key.every((name) => columnsNamed(cells, name).length > 0);
+  // With another separator than its own, the line "id;;" is one heading that has the letters of "id".
+  const isUnsplit = ({ header: { cells } }: Candidate): boolean =>
+    columns === undefined &&
+    cells.length === 1 &&
+    !key.includes(nameIn(cells[0] as string)) &&
+    separators.some((each) => cells[0]?.includes(each));
+  const named = candidates.filter((each) => hasKey(columns ?? each.header.cells) && !isUnsplit(each));
   if (named.length === 0 && columns === undefined) {
     const firstLine = candidates[0]?.header.line;
     return candidates.filter(({ header }) => header.line === firstLine && hasKey(withIndexName(header.cells)));
@@ -96,11 +131,18 @@ function chooseHeader(file: TextFile, candidates: readonly Candidate[], options:
   const certain = named.filter((each) => isCertain(each, options));
   const possible = certain.length > 0 ? certain : named;
   const table = widest(possible);
+  const { header: likely, isCut } = table ?? widest(candidates) ?? {};
+  if (likely !== undefined && isCut === true)
+    throw errorAt(
+      file,
+      likely.line,
+      null,
+      'a header must end within the first 256 KiB of its file. Shorten it, or import JSON',
+    );
   if (table === undefined) {
-    const likely = widest(candidates)?.header;
     if (likely === undefined) throw new InputError(`${file.name} does not start with a table: nothing was written`);
     const names = columns ?? withIndexName(likely.cells);
-    const missing = key.find((name) => indexOfColumn(names, name) < 0) ?? key[0];
+    const missing = key.find((name) => columnsNamed(names, name).length === 0) ?? key[0];
     throw errorAt(
       file,
       likely.line,
@@ -149,7 +191,8 @@ function candidatesIn(head: string, options: TableOptions): Candidate[] {
       if (cells === null || cells.every(isBlank)) return [];
       const start = startOf(columns === undefined ? line + lengthInLines(cells) : line);
       const header = { line, cells: rowNames && columns === undefined ? ['', ...cells] : cells };
-      return [{ separator, quoting, isPadded, header, start }];
+      const isCut = head.length > headLength && start.offset === head.length;
+      return [{ separator, quoting, isPadded, header, start, isCut }];
     });
   const tables: Candidate[] = [];
   const lastLine = Math.min(offsets.length, fromLine + titleLinesMax - 1);

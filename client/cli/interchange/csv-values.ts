@@ -1,5 +1,5 @@
 /** Makes an object from the cells of a CSV row, with the names and the types that its schema asks for. */
-import { setField, valueAt, type FieldPath } from '../../keys/field-paths.ts';
+import { pathText, setField, valueAt, type FieldPath } from '../../keys/field-paths.ts';
 import type { Validator } from '../../keys/schema.ts';
 import type { DateOptions } from './cell-dates.ts';
 import { CellError, type Cell, type CellChoice, type CellReader } from './csv-cells.ts';
@@ -27,6 +27,12 @@ export class CsvValues {
   /** The column of the latest row that has filled this field. */
   columnAt(path: FieldPath): Column | undefined {
     return this.#fields.find((field) => isWithin(path, field.path))?.column;
+  }
+
+  /** The field that this column has filled in the latest row, if any. */
+  fieldOf(column: Column): string[] {
+    const path = this.#fields.find((field) => field.column === column)?.path;
+    return path === undefined ? [] : [pathText(path)];
   }
 
   /** Every row must have a cell for each column. @throws CellError or InvalidRecord. */

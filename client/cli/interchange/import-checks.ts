@@ -1,6 +1,6 @@
 /** `dtp import --definitions`: checks the records against schemas and indexes before the first key is written. */
 import { DtpError, type Key } from '../../index.ts';
-import { droppedFields, pathText } from '../../keys/field-paths.ts';
+import { acceptedAs, droppedFields, fieldNameOf, pathText } from '../../keys/field-paths.ts';
 import { encodeKey } from '../../keys/keys.ts';
 import type { Validator } from '../../keys/schema.ts';
 import { schemaVersionFor, spaceOf, type SpaceDefinition } from '../../keys/space.ts';
@@ -11,6 +11,7 @@ import { formatKey } from '../data/keys.ts';
 import { withDateAdvice } from '../data/typed-values.ts';
 import { notDefined } from '../definitions.ts';
 import { encodeAsItIs, InvalidRecord, type Entry } from './entry.ts';
+import { FilledFields } from './filled-fields.ts';
 
 export interface VersionOptions {
   /** The schema version of the records that state none. */
@@ -23,11 +24,11 @@ export interface VersionOptions {
 export class RecordEncoder {
   /** By space: the record with the lowest schema version. */
   readonly oldest = new Map<string, { readonly key: Key; readonly version: number }>();
+  readonly filled = new FilledFields();
   readonly #definitions: Definitions;
   readonly #options: VersionOptions;
   #definedKeys = 0;
   #firstOther: Key | undefined;
-  #dropped: string | undefined;
 
   constructor(definitions: Definitions, options: VersionOptions) {
     this.#definitions = definitions;
@@ -62,10 +63,7 @@ export class RecordEncoder {
   warnings(): string[] {
     const other = this.#firstOther && `the key ${formatKey(this.#firstOther)}`;
     if (other && this.#definedKeys === 0) throw notDefined(other, this.#definitions);
-    return [
-      ...(other ? [`--definitions exports no space for ${other}. Such keys are imported without checks.`] : []),
-      ...(this.#dropped === undefined ? [] : [this.#dropped]),
-    ];
+    return other ? [`--definitions exports no space for ${other}. Such keys are imported without checks.`] : [];
   }
 
   #encode(key: Key, entry: Entry): Uint8Array {
@@ -89,9 +87,20 @@ export class RecordEncoder {
         ? entry.value
         : convertedOf(key, encodeAsItIs({ ...entry, schemaVersion, oldestReader }));
     const value = encodeFor(key, input);
-    const [field] = this.#dropped ? [] : droppedFields(input, decodeOf(key, value));
-    if (field !== undefined)
-      this.#dropped = `The schema drops the field ${JSON.stringify(pathText(field))} of ${formatKey(key)}, and perhaps others.`;
+    const accepted = [...(entry.keyFields ?? []), ...(versioning?.droppedSince(version) ?? [])];
+    const output = decodeOf(key, value);
+    const lost = droppedFields(input, output).filter((path) => acceptedAs(path, accepted) === undefined);
+    if (lost.length > 0) {
+      const flags = [...new Set(lost.map(fieldNameOf))]
+        .slice(0, 20)
+        .map((each) => `--drop-field ${JSON.stringify(each)}`);
+      const advice = `Rename it to a field of the schema, add it to the schema, or leave it out with ${flags.join(' ')}`;
+      throw new InvalidRecord(
+        `the schema of ${name} would drop ${JSON.stringify(pathText(lost[0] ?? []))}. ${advice}`,
+        lost[0],
+      );
+    }
+    this.filled.note(key, input, output);
     return value;
   }
 }

@@ -66,8 +66,8 @@ export function registerImport(program: Command, terminal: Terminal): void {
         'load an empty cluster in blocks, and close it to other clients meanwhile; needs admin',
       ).conflicts('definitions'),
     )
-    .option('--encoding <name>', 'the encoding, if it is not Unicode, such as windows-1252')
-    .option('--legacy-conversion', 'derive keys and values as dtp 0.2.0 did, even where that changes them');
+    .option('--drop-field <name>', 'a column or field to leave out, such as fax or lines.*.note; repeatable', collect)
+    .option('--encoding <name>', 'for a file without a byte order mark, such as windows-1252 (default: utf-8)');
   withDefinitionsOption(
     command,
     'choose types, validate the records and update the indexes, with the spaces that this module exports',
@@ -92,13 +92,12 @@ export function registerImport(program: Command, terminal: Terminal): void {
       .addOption(new Option('--quotes <style>', 'CSV: how the file quotes cells').choices(quotings))
       .addOption(new Option('--spaces <action>', 'CSV: what to do with spaces around cells').choices(['trim', 'keep']))
       .option('--row-names', 'CSV: the header has no cell for the first column, as from R’s write.table')
+      .option('--plain-json', 'JSON: keep objects such as {"$date":…} unchanged')
       .addOption(
-        new Option('--plain-json', 'JSON: keep objects such as {"$date":…} unchanged').conflicts('legacyConversion'),
-      )
-      .addOption(
-        new Option('--long-decimals <action>', 'JSON: what to do with decimals that a number cannot hold')
-          .choices(['text', 'round'])
-          .conflicts('legacyConversion'),
+        new Option('--long-decimals <action>', 'JSON: what to do with decimals that a number cannot hold').choices([
+          'text',
+          'round',
+        ]),
       )
       .addHelpText('after', help),
   )

@@ -1,8 +1,7 @@
 /** Entries as JSON: `{"key":…,"value":…}` in typed JSON with an optional `expiresAt`, or any objects if --key is given. */
-import { parse } from '@humanwhocodes/momoa';
 import type { Row } from '../../backup/rows.ts';
 import { DtpError, type Key } from '../../index.ts';
-import { formatTypedJson, fromTypedJson, NotJson, parseTypedJson, TypedJsonError } from '../data/typed-json.ts';
+import { formatTypedJson, fromTypedJson, NotJson, TypedJsonError } from '../data/typed-json.ts';
 import type { InputError } from '../exit-codes.ts';
 import type { DateOptions } from './cell-dates.ts';
 import { keyPartOf } from './column-survey.ts';
@@ -18,13 +17,10 @@ import {
 } from './entry.ts';
 import { jsonRecordsOf, layoutAdvice, type JsonRecord } from './json-records.ts';
 import { fromForeignJson, parseLossless, type JsonOptions } from './json-values.ts';
-import { KeyChanges } from './key-changes.ts';
 import { fittedJson } from './schema-fit.ts';
 import { errorAt, type TextFile } from './text-file.ts';
 
-export interface JsonReadOptions extends KeyOptions, JsonOptions, DateOptions {
-  readonly legacyConversion?: boolean | undefined;
-}
+export interface JsonReadOptions extends KeyOptions, JsonOptions, DateOptions {}
 
 /** `version` comes from `dtp list`, and `functions` from exports of 0.6.0. An import ignores both. */
 const entryFields = ['key', 'value', 'expiresAt', 'version', 'schemaVersion', 'oldestReader', 'functions'];
@@ -34,21 +30,17 @@ export async function* writeJsonLines(entries: Entries): AsyncGenerator<string> 
   for await (const batch of entries) yield batch.map((entry) => `${formatTypedJson(entry)}\n`).join('');
 }
 
-export async function* readJsonLines(
-  file: TextFile,
-  options: JsonReadOptions,
-  keyChanges = new KeyChanges(),
-): AsyncGenerator<Row[]> {
+export async function* readJsonLines(file: TextFile, options: JsonReadOptions): AsyncGenerator<Row[]> {
   const { key } = options;
   const convert = (record: JsonRecord): Row => {
     try {
-      const entry = key === undefined ? ownEntry(record.text, options) : foreignEntry(record, key, options, keyChanges);
+      const entry = key === undefined ? ownEntry(record.text, options) : foreignEntry(record.text, key, options);
       return rowOf(entry, record.line, options);
     } catch (error) {
-      if (error instanceof NotJson) throw syntaxError(file, record);
+      if (error instanceof NotJson) throw syntaxError(file, record, error);
       const isTooDeep = error instanceof RangeError;
       if (![TypedJsonError, DtpError, RangeError, InvalidRecord].some((type) => error instanceof type)) throw error;
-      const message = isTooDeep ? 'the object is nested too deeply' : (error as Error).message;
+      const message = isTooDeep ? 'the object is nested too deeply, or is far too large' : (error as Error).message;
       const element = record.element === undefined ? '' : `element ${record.element}: `;
       throw errorAt(file, record.line, null, element + message);
     }
@@ -56,30 +48,28 @@ export async function* readJsonLines(
   for await (const records of jsonRecordsOf(file)) yield records.map(convert);
 }
 
-/** JSON.parse does not always report a position, so a second parser finds it. */
-function syntaxError(file: TextFile, record: JsonRecord): InputError {
-  let line: number = record.line;
-  let column: number | null = null;
-  try {
-    parse(record.text);
-  } catch (error) {
-    const found = error as { line?: number; column?: number };
-    if (found.line !== undefined && found.column !== undefined)
-      [line, column] = [record.line + found.line - 1, found.column + (found.line === 1 ? record.column - 1 : 0)];
-  }
-  return errorAt(file, line, column, 'this is not valid JSON. Correct it, or use --format csv if the file is CSV');
+/** JSON.parse reports either a position within the record, or the text around the error. */
+function syntaxError(file: TextFile, { line, element }: JsonRecord, { message }: NotJson): InputError {
+  const [, cause = message, inner = 1] =
+    /^(.*?)(?: in JSON)? at position \d+ \(line (\d+) column \d+\)$/s.exec(message) ?? [];
+  const problem = `${element === undefined ? 'this' : `element ${element}`} is not valid JSON (${cause.replace(/ is not valid JSON$/, '')})`;
+  return errorAt(
+    file,
+    line + Number(inner) - 1,
+    null,
+    `${problem}. Correct it, or use --format csv if the file is CSV`,
+  );
 }
 
 function ownEntry(text: string, options: JsonReadOptions): Entry {
-  const { plainJson = false, legacyConversion = false } = options;
-  const record = legacyConversion ? parseTypedJson(text) : parseLossless(text, !plainJson, options);
+  const { plainJson = false } = options;
+  const record = parseLossless(text, !plainJson, options);
   if (!isRecord(record)) throw new TypedJsonError(`this is not an object. ${layoutAdvice}`);
   const missing = ['key', 'value'].find((name) => !Object.hasOwn(record, name));
   if (missing !== undefined) throw new TypedJsonError(`there is no field "${missing}". ${keyAdvice}`);
   const unknown = Object.keys(record).find((name) => !entryFields.includes(name));
   if (unknown !== undefined) throw new TypedJsonError(`the field "${unknown}" would be lost. ${keyAdvice}`);
   const decode = (content: unknown): unknown => {
-    if (legacyConversion) return content;
     try {
       return plainJson ? fromForeignJson(content, options) : fromTypedJson(content);
     } catch (error) {
@@ -118,28 +108,13 @@ function keyFieldOf(record: Record<string, unknown>, name: string): unknown {
   return keyPartOf(value);
 }
 
-function foreignEntry(
-  { text, line }: JsonRecord,
-  names: readonly string[],
-  options: JsonReadOptions,
-  keyChanges: KeyChanges,
-): Entry {
+function foreignEntry(text: string, names: readonly string[], options: JsonReadOptions): Entry {
   const partsOf = (record: unknown): unknown[] => {
     if (!isRecord(record)) throw new TypedJsonError(`this is not an object. ${layoutAdvice}`);
     return names.map((name) => keyFieldOf(record, name));
   };
-  const isLegacy = options.legacyConversion === true;
-  const value = isLegacy ? parseTypedJson(text) : fromForeignJson(parseLossless(text, false, options), options);
+  const value = fromForeignJson(parseLossless(text, false, options), options);
   const parts = partsOf(value);
-  // Version 0.2.0 rounded long decimals, and read a large integer as a number if that prints with the same digits.
-  if (options.longDecimals === 'text' || parts.some((part) => typeof part === 'bigint')) {
-    try {
-      keyChanges.compare(parts, partsOf(parseTypedJson(text)), line);
-    } catch (error) {
-      // Version 0.2.0 refused this record.
-      if (!(error instanceof TypedJsonError)) throw error;
-    }
-  }
   const fitted = fittedJson(options.validatorOf?.(withPrefix(parts as Key, options), undefined), value, options);
-  return { key: partsOf(fitted) as Key, value: fitted };
+  return { key: partsOf(fitted) as Key, value: fitted, keyFields: names };
 }

@@ -1,4 +1,5 @@
 /** Splits a stream of JSON into its records: objects on one line or several, at the top level or in an array. */
+import { limits } from '../../wire/limits.ts';
 import { errorAt, recordLengthMax, textOf, type TextFile } from './text-file.ts';
 
 export interface JsonRecord {
@@ -13,13 +14,19 @@ export interface JsonRecord {
 export const layoutAdvice =
   'The file must contain JSON objects, or an array of objects. To extract a nested array, use jq -c ".NAME[]".';
 
-/** Tracks only strings and braces. JSON.parse validates each record afterwards. */
+/** Commas and opening brackets. Even with the wrappers of typed JSON, each two of them take a byte of the value. */
+const piecesMax = 2 * limits.valueBytesMax;
+const depthMax = 1_000;
+
+/** Tracks only strings and brackets, and refuses what would take long to parse. JSON.parse validates each record afterwards. */
 class Splitter {
   readonly #file: TextFile;
   #line = 1;
   #column = 0;
   #carriageReturns = 0;
   #depth = 0;
+  #openArrays = 0;
+  #pieces = 0;
   #isInString = false;
   #isEscaped = false;
   /** The number of elements so far, while an array is open. */
@@ -48,8 +55,9 @@ class Splitter {
     }
     if (this.#open === undefined) return records;
     this.#open = { ...this.#open, text: this.#open.text + chunk.slice(start) };
-    if (this.#open.text.length <= recordLengthMax) return records;
-    const cause = 'this object is not closed, or is far larger than a value may be';
+    const isDeep = this.#depth + this.#openArrays > depthMax;
+    if (this.#open.text.length <= recordLengthMax && this.#pieces <= piecesMax && !isDeep) return records;
+    const cause = `this object is not closed, or is ${isDeep ? 'nested too deeply' : 'far larger than a value may be'}`;
     throw errorAt(this.#file, this.#open.line, this.#open.column, `${cause}. ${layoutAdvice}`);
   }
 
@@ -60,10 +68,10 @@ class Splitter {
     if (this.#elements !== undefined) throw errorAt(this.#file, this.#line, null, `the array is not closed. ${advice}`);
   }
 
-  /** Counts lines as `lineEnd` does: carriage returns before a line feed belong to it. */
+  /** Counts lines as `lineEnd` does: two carriage returns before a line feed belong to it. */
   #advance(character: string): void {
     if (character === '\r') this.#line++;
-    else if (character === '\n') this.#line += 1 - this.#carriageReturns;
+    else if (character === '\n') this.#line += 1 - Math.min(2, this.#carriageReturns);
     this.#carriageReturns = character === '\r' ? this.#carriageReturns + 1 : 0;
     this.#column = character === '\r' || character === '\n' ? 0 : this.#column + 1;
   }
@@ -73,7 +81,7 @@ class Splitter {
     if (character === '{') {
       if (this.#elements !== undefined) this.#elements++;
       this.#open = { text: '', line: this.#line, column: this.#column, element: this.#elements };
-      this.#depth = 1;
+      [this.#depth, this.#openArrays, this.#pieces] = [1, 0, 0];
     } else if (character === (isInArray ? ']' : '[')) {
       this.#elements = isInArray ? undefined : 0;
     } else if (!(isInArray && character === ',') && character.trim() !== '' && character !== '\x1a') {
@@ -91,6 +99,9 @@ class Splitter {
     }
     if (character === '"') this.#isInString = true;
     else if (character === '{') this.#depth++;
+    else if (character === '[') this.#openArrays++;
+    else if (character === ']') this.#openArrays--;
+    if (character === ',' || character === '{' || character === '[') this.#pieces++;
     return character === '}' && --this.#depth === 0;
   }
 }

@@ -17,6 +17,7 @@ const token = /("[^"\\]*(?:\\.[^"\\]*)*"?)(\s*:)?|[{}]|NaN|-?Infinity|-?(?:0|[1-
 const typedJsonTag = /^\$(bigint|date|bytes|undefined|number|map|set|object)$/;
 
 function protectNumber(literal: string, isTyped: boolean, { longDecimals }: JsonOptions): string {
+  if (literal.length <= 15 && !/[NIe]/i.test(literal)) return literal;
   // Python writes these words, although JSON does not allow them.
   if (/[NI]/.test(literal)) return `{"${isTyped ? '$number' : literalTag}":"${literal}"}`;
   if (/^-?\d+$/.test(literal)) {
@@ -52,8 +53,7 @@ export function parseLossless(text: string, isTyped: boolean, options: JsonOptio
     throw new NotJson((error as Error).message);
   }
   if (duplicate === undefined) return content;
-  const advice = 'Rename one, or keep only the last with --legacy-conversion';
-  throw new TypedJsonError(`an object has the field ${duplicate.slice(0, 60)} twice. ${advice}`);
+  throw new TypedJsonError(`an object has the field ${duplicate.slice(0, 60)} twice. Rename or remove one`);
 }
 
 const matching = (content: unknown, form: RegExp): string | undefined =>

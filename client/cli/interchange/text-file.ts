@@ -1,6 +1,7 @@
-/** Streams a file as text, in the detected or the given encoding. */
+/** Streams a file as text, in the encoding of its byte order mark, or else in the given one. */
 import { createReadStream } from 'node:fs';
-import iconv from 'iconv-lite';
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
+import { tryOr } from '../../wire/try-or.ts';
 import { InputError } from '../exit-codes.ts';
 
 export interface TextFile {
@@ -13,7 +14,7 @@ export interface TextFile {
 
 /** In characters. As JSON, a value takes up to six times its encoded size. */
 export const recordLengthMax = 8 * 1_024 * 1_024;
-export const lineEnd = /\r*\n|\r/g;
+export const lineEnd = /\r{0,2}\n|\r/g;
 
 export function errorAt(
   { name }: Pick<TextFile, 'name'>,
@@ -29,68 +30,50 @@ export function linesIn(text: string): number {
 }
 
 /** File signatures, in hexadecimal. */
-const marks = { efbbbf: 'utf-8', fffe0000: 'utf-32le', '0000feff': 'utf-32be', fffe: 'utf-16le', feff: 'utf-16be' };
 const binaries = {
   '504b0304': 'a workbook or a ZIP archive. Save the sheet as CSV',
   d0cf11e0: 'a workbook. Save the sheet as CSV',
   '1f8b': 'compressed. Decompress it: gunzip -c FILE | dtp import -',
 };
 
-function encodingOf(file: TextFile, head: Buffer): string {
-  const beginning = head.toString('hex', 0, 4);
-  const [marked, binary] = [marks, binaries].map(
-    (table) => Object.entries(table).find(([hex]) => beginning.startsWith(hex))?.[1],
-  );
+function decoderOf(file: TextFile, head: Buffer): TextDecoder {
+  const [, binary] = Object.entries(binaries).find(([hex]) => head.toString('hex', 0, 4).startsWith(hex)) ?? [];
   if (binary !== undefined) throw new InputError(`${file.name} is ${binary}`);
-  const named = file.encoding?.toLowerCase().replace(/^utf(?=\d)/, 'utf-');
-  if (named !== undefined && !iconv.encodingExists(named)) {
+  try {
+    return new TextDecoder(getBOMEncoding(head) ?? file.encoding?.replace(/^utf(?=\d)/i, 'utf-'), { fatal: true });
+  } catch {
     throw new InputError(
-      `--encoding takes a name such as utf-8, windows-1252, macintosh or shift_jis, not ${file.encoding}`,
+      `--encoding takes a name such as utf-8, utf-16le, windows-1252, macintosh or shift_jis, not ${file.encoding}`,
       'usage',
     );
   }
-  return (
-    marked ?? named ?? (/^..00..00/.test(beginning) ? 'utf-16le' : /^00..00/.test(beginning) ? 'utf-16be' : 'utf-8')
-  );
-}
-
-/** The decoder returns null for invalid bytes. Call it without bytes at the end of the file. */
-function decoderOf(encoding: string): (bytes?: Buffer) => string | null {
-  // Unicode text may contain the replacement character itself, so these encodings need a decoder that throws.
-  const strict = /^utf-(8|16[lb]e)$/.test(encoding) ? new TextDecoder(encoding, { fatal: true }) : null;
-  const lenient = iconv.getDecoder(encoding);
-  return (bytes) => {
-    try {
-      if (strict !== null) return strict.decode(bytes, { stream: bytes !== undefined });
-    } catch {
-      return null;
-    }
-    const text = bytes === undefined ? (lenient.end() ?? '') : lenient.write(bytes);
-    return text.includes('\ufffd') ? null : text;
-  };
 }
 
 export async function* textOf(file: TextFile): AsyncGenerator<string> {
-  let encoding = 'utf-8';
+  let decoder = new TextDecoder();
   let bytes = 0;
-  let decode = decoderOf(encoding);
+  const decode = (chunk?: Buffer): string | Promise<never> =>
+    tryOr(() => decoder.decode(chunk, { stream: chunk !== undefined }), null) ?? refuse(file, decoder.encoding);
   for await (const chunk of createReadStream(file.path) as AsyncIterable<Buffer>) {
-    if (bytes === 0) decode = decoderOf((encoding = encodingOf(file, chunk)));
-    bytes += chunk.length;
-    file.onRead?.(bytes);
-    yield decode(chunk) ?? (await refuse(file, encoding));
+    if (bytes === 0) decoder = decoderOf(file, chunk);
+    const text = await decode(chunk);
+    // UTF-16 without a mark is also valid UTF-8.
+    if (bytes === 0 && text.slice(0, 2).includes('\0'))
+      throw errorAt(file, 1, null, 'the file starts with zero bytes. Save it as UTF-8, or use --encoding utf-16le');
+    file.onRead?.((bytes += chunk.length));
+    yield text;
   }
-  yield decode() ?? (await refuse(file, encoding));
+  yield await decode();
 }
 
 /** Reads the file again to find the position of the invalid bytes. */
 async function refuse(file: TextFile, encoding: string): Promise<never> {
-  const decoder = iconv.getDecoder(encoding);
+  const decoder = new TextDecoder(encoding);
   let line = 1;
   let column = 1;
   let last = '';
   for await (const chunk of createReadStream(file.path) as AsyncIterable<Buffer>) {
-    const [good = '', rest] = decoder.write(chunk).split('\ufffd', 2);
+    const [good = '', rest] = decoder.decode(chunk, { stream: true }).split('\ufffd', 2);
     const lines = good.split(lineEnd);
     line += lines.length - (last === '\r' && good.startsWith('\n') ? 2 : 1);
     column = (lines.length > 1 ? 1 : column) + (lines.at(-1) as string).length;

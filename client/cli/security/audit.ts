@@ -1,7 +1,7 @@
 /** `dtp audit`: lists, follows and verifies the audit log. */
 import { readFileSync } from 'node:fs';
 import { Option, type Command } from 'commander';
-import { decodeText } from '../../config/text.ts';
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js';
 import type { AuditEntriesOptions, AuditOutcome, ChainHead, Database } from '../../index.ts';
 import { auditOutcomes } from '../../formats/audit/format.ts';
 import { wallMsOf } from '../../wire/instants.ts';
@@ -76,9 +76,7 @@ function dateParser(flag: string): (text: string) => Date {
 function readHeads(file: string): ChainHead[] {
   let heads: unknown;
   try {
-    const decoded = decodeText(readFileSync(file));
-    if ('message' in decoded) throw new Error(decoded.message);
-    heads = (JSON.parse(decoded.text) as { heads?: unknown } | null)?.heads;
+    heads = (JSON.parse(legacyHookDecode(readFileSync(file))) as { heads?: unknown } | null)?.heads;
   } catch (error) {
     throw new InputError(`--heads: ${file} cannot be read: ${(error as Error).message}`);
   }

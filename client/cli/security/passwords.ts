@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { loginByVariables } from '../../config/login-variables.ts';
-import { decodeText } from '../../config/text.ts';
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js';
 import type { ConnectOptions } from '../../index.ts';
 import { InputError } from '../exit-codes.ts';
 
@@ -36,9 +36,9 @@ export async function newPassword(user: string): Promise<string> {
 
 /** `db.access` removes the final line break. */
 async function readStandardInput(): Promise<string> {
-  const decoded = decodeText(await buffer(process.stdin));
-  if ('text' in decoded) return decoded.text;
-  throw new InputError('the password on standard input is neither UTF-8 nor UTF-16; nothing was changed');
+  const password = legacyHookDecode(await buffer(process.stdin));
+  if (!/[\0\ufffd]/.test(password)) return password;
+  throw new InputError('the password on standard input is not valid UTF-8; nothing was changed');
 }
 
 async function promptHidden(question: string): Promise<string> {

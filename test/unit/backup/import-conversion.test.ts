@@ -4,7 +4,6 @@ import path from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { CsvReader } from '../../../client/cli/interchange/csv-read.ts';
 import { readJsonLines } from '../../../client/cli/interchange/json-lines.ts';
-import { KeyChanges } from '../../../client/cli/interchange/key-changes.ts';
 import { entriesIn } from './scene.ts';
 
 const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
@@ -69,7 +68,6 @@ describe('a CSV column', () => {
     ['x', ['1.0E10', '1.0E-5', 'NaN', '-Infinity'], [1e10, 1e-5, NaN, -Infinity]],
     ['x', ['1e+05', 'Inf', '-inf'], [1e5, Infinity, -Infinity]],
     ['x', ['12E3'], [12_000], typed('x', 'number')],
-    ['x', ['192.168.178.101'], [192_168_178_101], { legacyConversion: true }],
     ['x', ['2025-01-31T10:00:00.123000Z'], [new Date('2025-01-31T10:00:00.123Z')]],
     ['x', ['"Fri, 31 Jan 2025"'], [new Date('2025-01-31')], { zone: 'Asia/Tokyo' }],
     [
@@ -89,7 +87,7 @@ describe('a CSV column', () => {
     [['100,200,300'], /may be an identifier/],
     [['192.168.178.101', '0'], /IP address/],
     [['2024.1.15'], /may be a version or a date/],
-    [['2025-07-01 10:00'], /--zone BST is the abbreviation of several/, { zone: 'BST' }],
+    [['2025-07-01 10:00'], /--zone takes UTC.*not BST/, { zone: 'BST' }],
     [['1', '2', 'NA'], /--empty "NA"/],
   ])('with %j is refused', async (cells, message, options = {}) => {
     await expect(column('x', cells, options)).rejects.toThrow(message);
@@ -108,24 +106,23 @@ describe('a CSV column', () => {
 describe('a key from CSV', () => {
   const file = (cells: string[]) => `id;n\n${cells.map((cell) => `${cell};1\n`).join('')}`;
 
+  it.each(['3.10', '1.0', '1e+05', '1,234,567', 'TRUE', '2025-01-31', '2025-01-31T10:00+01:00', "'-a"])(
+    'is the cell %j',
+    async (cell) => {
+      expect(await csv(file([cell]))).toMatchObject({ keys: [cell], values: [{ id: cell }], warnings: '' });
+    },
+  );
+
   it.each([
-    [
-      ['3.9', '3.10'],
-      [[3.9], [3.1]],
-    ],
-    [['1.0'], [[1]]],
-    [['1e+05'], [[100_000]]],
-    [['1,234,567'], [[1_234_567]]],
-    [['TRUE'], [[true]]],
-    [['2025-01-31'], ['2025-01-31T00:00:00.000Z']],
-    [['2025-01-31T10:00+01:00'], ['2025-01-31T09:00:00.000Z']],
-    [["'-a"], ['-a']],
-  ])('is the cell %j, and the key of 0.2.0 is reported and available', async (cells, legacyKeys) => {
-    const { keys, values, warnings } = await csv(file(cells));
-    expect(keys).toEqual(cells);
-    expect(values.map(({ id }) => id)).toEqual(cells);
-    expect(warnings).toMatch(/0\.2\.0 derived a different key.*line 2.*--legacy-conversion/);
-    expect(await csv(file(cells), { legacyConversion: true })).toMatchObject({ keys: legacyKeys, warnings: '' });
+    [['1', '2', 'Total']],
+    [['007', '008', 'Total']],
+    [['1.0', '1.10', 'Sum']],
+    [['2025-01-30', '2025-01-31', 'Total']],
+    [['12345678901234567890', '12345678901234567891', 'Total']],
+    [['a', 'b', '']],
+  ])('%j may end with totals, which are neither skipped nor imported unasked', async (cells) => {
+    await expect(csv(file(cells))).rejects.toThrow(/line 4.*--to-line 3/);
+    expect((await csv(file(cells), { toLine: 3 })).keys).toHaveLength(2);
   });
 
   it.each([
@@ -154,8 +151,8 @@ describe('CSV from other programs', () => {
       'pandas',
       ',id,x\n0,1,DE\n1,2,ID\n',
       [
-        { id: 1, x: 'DE' },
-        { id: 2, x: 'ID' },
+        { index: 0, id: 1, x: 'DE' },
+        { index: 1, id: 2, x: 'ID' },
       ],
     ],
     [
@@ -167,7 +164,12 @@ describe('CSV from other programs', () => {
       ],
     ],
     ['pandas, by its index', ',x\n0,a\n', [{ index: 0, x: 'a' }], { key: ['index'] }],
-    ['R', '"","id","x"\n"1",1,NA\n"2",2,"NA"\n', [{ id: 1 }, { id: 2, x: 'NA' }], { empty: ['NA'] }],
+    [
+      'R',
+      '"","id","x"\n"1",1,NA\n"2",2,"NA"\n',
+      [{ id: 1 }, { id: 2, x: 'NA' }],
+      { empty: ['NA'], dropField: ['index'] },
+    ],
     [
       'R, write.table',
       '"id" "x"\n"a" 1 "my\\temp \\"b\\""\n',
@@ -227,8 +229,8 @@ describe('CSV from other programs', () => {
 });
 
 describe('JSON from other programs', () => {
-  const json = (content: string, options = {}, changes = new KeyChanges()) =>
-    entriesIn(readJsonLines(fileOf(content), { key: ['_id'], ...options }, changes));
+  const json = (content: string, options = {}) =>
+    entriesIn(readJsonLines(fileOf(content), { key: ['_id'], ...options }));
   const id = '0123456789abcdef01234567';
 
   it.each([
@@ -271,11 +273,9 @@ describe('JSON from other programs', () => {
 
   it.each(['', '[]'])('%j has no records', async (content) => expect(await json(content)).toEqual([]));
 
-  it('takes a nested key, and reports a large one that 0.2.0 read as a number', async () => {
-    const changes = new KeyChanges();
-    const [{ key }] = await json('{"a":{"b":1152921504606847000}}', { key: ['a.b'] }, changes);
+  it('takes a nested key, also a large one', async () => {
+    const [{ key }] = await json('{"a":{"b":1152921504606847000}}', { key: ['a.b'] });
     expect(key).toEqual([1_152_921_504_606_847_000n]);
-    expect(changes.warnings.join()).toContain('--legacy-conversion');
   });
 
   it.each([
@@ -290,4 +290,30 @@ describe('JSON from other programs', () => {
   ])('%j is refused', async (content, message, options = {}) => {
     await expect(json(content, options)).rejects.toThrow(message);
   });
+});
+
+describe('a CSV file', () => {
+  it('names its columns regardless of case, spaces and punctuation, unless that is ambiguous', async () => {
+    expect((await csv('Order-ID;;\n7;;\n', { key: ['order id'] })).keys).toEqual([[7]]);
+    await expect(csv('order_id,Order ID\n7,8\n', { key: ['orderId'] })).rejects.toThrow('may mean the column');
+  });
+
+  it('loses a column only if that is named', async () => {
+    expect((await csv(',id,fax\n0,a,5\n')).values).toEqual([{ index: 0, id: 'a', fax: 5 }]);
+    expect((await csv(',id,fax\n0,a,1.234\n', { dropField: ['index', 'Fax'] })).values).toEqual([{ id: 'a' }]);
+  });
+
+  it('is refused at its line if a row has no end, or the header is too long', async () => {
+    await expect(csv(`id,note\n1,a${','.repeat(9e6)}\n`)).rejects.toThrow(/line 2.*far larger/);
+    const wide = Array.from({ length: 50_000 }, (_, i) => `column${i}`).join();
+    await expect(csv(`id,${wide}\n1,${wide}\n`)).rejects.toThrow(/line 1: a header must end within/);
+  });
+});
+
+it.each([
+  ['far larger', `{"id":2,"readings":[${'7,'.repeat(2e6)}]}`],
+  ['nested too deeply', `{"id":2,"a":${'['.repeat(1e5)}${']'.repeat(1e5)}}`],
+])('a JSON object is refused as %s, before it is parsed', async (cause, record) => {
+  const rows = readJsonLines(fileOf(`{"id":1}\n${record}`), { key: ['id'] });
+  await expect(entriesIn(rows)).rejects.toThrow(`line 2, column 1: this object is not closed, or is ${cause}`);
 });

@@ -3,7 +3,6 @@ import os from 'node:os';
 import path from 'node:path';
 import { parse } from 'csv-parse/sync';
 import * as fc from 'fast-check';
-import iconv from 'iconv-lite';
 import { afterAll, describe, expect, it } from 'vitest';
 import { CsvReader, type CsvOptions } from '../../../client/cli/interchange/csv-read.ts';
 import { writeCsv } from '../../../client/cli/interchange/csv-write.ts';
@@ -44,12 +43,11 @@ describe('CSV as other programs save it', () => {
       JSON.stringify(end),
       plain.replaceAll('\n', end),
     ]),
-    ...['utf-8', 'utf-16le', 'utf-16be', 'utf-32le'].map((name): [string, Buffer] => [
-      name,
-      iconv.encode(plain, name, { addBOM: true }),
-    ]),
-    ['UTF-16 without a mark', iconv.encode(plain, 'utf-16le')],
-    ['a code page', iconv.encode(plain, 'windows-1252'), { encoding: 'windows-1252' }],
+    ['a byte order mark', `\ufeff${plain}`, { encoding: 'windows-1252' }],
+    ['UTF-16', Buffer.from(`\ufeff${plain}`, 'utf16le')],
+    ['big-endian UTF-16', Buffer.from(`\ufeff${plain}`, 'utf16le').swap16()],
+    ['UTF-16 without a mark', Buffer.from(plain, 'utf16le'), { encoding: 'UTF16LE' }],
+    ['a code page', Buffer.from(plain.replace('€', '\x80'), 'latin1'), { encoding: 'windows-1252' }],
     ['titles', `ID\nAll "good" people; 2025\nPrinted,Monday\n\n${plain}`],
     ['a title that names the key', `Sorted by;id\n${plain}`, { fromLine: 2 }],
     ['a hint', `sep=:\n${plain.replaceAll(',', ':')}`],
@@ -128,7 +126,7 @@ describe('CSV as other programs save it', () => {
 });
 
 it.each([
-  ['{"key":"a","value":1}\r\n\r\n{"key":"b","value":}', /line 3, column 20/],
+  ['{"key":"a","value":1}\r\n\r\n{"key":"b","value":}', /line 3: this is not valid JSON \(Unexpected token '}'/],
   ['{"key":"a"}', /line 1: there is no field "value"/],
   ['{"key":"a","value":1,"ttl":5}', /"ttl" would be lost/],
   ['{"key":[null],"value":1}', /line 1: Part 0/],

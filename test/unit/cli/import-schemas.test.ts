@@ -18,7 +18,7 @@ async function importer(schemas: Record<string, string>) {
     expect(await run(name, text, ...words)).toMatchObject({ code: 0 });
     return (await db.list([name]).toArray()).map(({ key, value }) => [key[1], value]);
   };
-  return { run, rows };
+  return { db, run, rows };
 }
 
 it('reads CSV cells as the schema asks', async () => {
@@ -83,7 +83,8 @@ it('matches headings in any letter case, unless that is ambiguous', async () => 
   expect(await rows('a', 'id,URL,url\n1,a,b')).toEqual([[1, { id: 1, URL: 'a', url: 'b' }]]);
   expect(await run('a', 'id,Url\n1,a')).toMatchObject(says('may mean the field "URL" or "url"'));
   expect(await run('a', 'id,Mail,MAIL\n1,a,b')).toMatchObject(says('both name the field "mail"'));
-  expect(await rows('a', 'id,Mail,mail\n1,a,b')).toEqual([[1, { id: 1, mail: 'b' }]]);
+  expect(await run('a', 'id,Mail,mail\n1,a,b')).toMatchObject(says('would drop "Mail"'));
+  expect(await rows('a', 'id,Mail,mail\n1,a,b', '--drop-field', 'Mail')).toEqual([[1, { id: 1, mail: 'b' }]]);
   expect(await rows('b', 'id,Mail\n1,a')).toEqual([[1, { id: 1, Mail: 'a' }]]);
   expect(await rows('b', 'Id,Mail\n1,a')).toEqual([[1, { id: 1, mail: 'a' }]]);
 });
@@ -101,4 +102,46 @@ it('reads the dates and bigints of JSON, except in records that a function conve
   expect(await run('b', local)).toMatchObject(says('--zone'));
   expect(await run('b', local, '--schema-version', '1')).toMatchObject({ code: 0 });
   expect((await run('b', local, '--zone', 'Europe/Berlin')).stdout).toContain('1 there already');
+});
+
+it('drops no column or field unless it is named, or is in the key', async () => {
+  const { rows, run } = await importer({
+    a: `z.object({ firstName: z.string(), address: z.object({ postCode: z.string() }).optional(),
+      lines: z.array(z.object({ n: z.int() })).optional() })`,
+    b: `z.object({ id: z.int(), price: z.number() })`,
+  });
+  const csv = 'ID,First Name,address_post-code,Fax No\n1,Ann,80331,\n2,Bo,10115,555';
+  expect(await run('a', csv)).toMatchObject(says('line 3, column 4 (Fax No): the schema of a would drop "Fax No"'));
+  expect((await rows('a', csv, '--drop-field', 'Fax No'))[1]).toEqual([
+    2,
+    { firstName: 'Bo', address: { postCode: '10115' } },
+  ]);
+  const json = '{"id":1,"firstName":"Ann","lines":[{"n":1,"note":"x"}]}';
+  expect(await run('a', json)).toMatchObject(says('--drop-field "lines.*.note"'));
+  expect(await rows('a', json, '--drop-field', 'lines.*.note')).toEqual([[1, { firstName: 'Ann', lines: [{ n: 1 }] }]]);
+  expect(await run('b', 'id,Price ($),Price (€)\n1,2,3')).toMatchObject(says('both name the field "price"'));
+});
+
+it('refuses a line of totals, also if the schema takes any text as a key', async () => {
+  const { rows, run } = await importer({ a: `z.object({ id: z.string(), n: z.int() })` });
+  const csv = 'id,n\n1,2\n2,3\nTotal,5';
+  expect(await run('a', csv)).toMatchObject(says('--to-line 3'));
+  expect(await rows('a', csv, '--type', 'id=text')).toHaveLength(3);
+});
+
+it('resumes without changing the defaults that its schema has generated', async () => {
+  const { db, rows, run } = await importer({
+    a: `z.object({ id: z.int(), cents: z.int(), off: z.int().default(0), token: z.string().default(() => crypto.randomUUID()) })`,
+  });
+  const stored = async () => (await db.list(['a']).toArray()).map(({ value }) => value);
+  const [[, first]] = await rows('a', 'id,cents\n1,500');
+  const whole = 'id,cents,off,token\n1,500,,\n2,700,5,mine';
+  for (const words of [[], ['--overwrite']]) {
+    expect(await run('a', whole, ...words)).toMatchObject({ code: 0 });
+    expect(await stored()).toEqual([first, { id: 2, cents: 700, off: 5, token: 'mine' }]);
+  }
+  for (const other of [whole.replace('500', '600'), whole.replace('mine', 'yours')])
+    expect((await run('a', other)).stderr).toContain('has another value');
+  await run('a', whole.replace(',5,', ',,'), '--overwrite');
+  expect(await stored()).toEqual([first, { id: 2, cents: 700, off: 0, token: 'mine' }]);
 });

@@ -1,16 +1,22 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import iconv from 'iconv-lite';
 import { afterAll, expect, it } from 'vitest';
 import { readValue } from '../../../client/cli/data/value-file.ts';
 
 const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
 afterAll(() => rmSync(directory, { recursive: true }));
 
+const encoders = {
+  'utf-8': (text) => Buffer.from(text),
+  'utf-16le': (text) => Buffer.from(text, 'utf16le'),
+  'utf-16be': (text) => Buffer.from(text, 'utf16le').swap16(),
+  'utf-32le': (text) => Uint32Array.from(text, (each) => each.codePointAt(0)),
+};
+
 function readText(encoding: string, addBOM: boolean) {
   const file = path.join(directory, 'note.txt');
-  writeFileSync(file, iconv.encode('plain text', encoding, { addBOM }));
+  writeFileSync(file, encoders[encoding](`${addBOM ? '\ufeff' : ''}plain text`));
   return readValue(file, 'text');
 }
 
