@@ -25,7 +25,7 @@ describe('the benchmarks', () => {
   it('compare the commit protocols: as designed, in a table, JSON and a plot', async () => {
     const out = path.join(directory, 'protocols');
     const { code, output, errors } = await bench('protocols', '--turns', '1', '--seconds', '1', '--callers', '8', '--seeds', '1', '--out', out);
-    expect({ code, errors }, output).toEqual({ code: 0, errors: '' });
+    expect({ code, errors, output }).toMatchObject({ code: 0, errors: '' });
     // On a busy machine a node may take another for dead; such a turn is not counted.
     expect(output).toMatch(/ as designed|not counted/);
     expect(output).not.toContain('NOT AS DESIGNED');
@@ -111,7 +111,7 @@ describe('the benchmarks', () => {
 
   it('healing: count what is exchanged, and find all replicas equal', async () => {
     const { code, output } = await bench('healing', '--keys', '500', '--missed-seconds', '1', '--rounds', '1', '--rate', '30', '--restarts', '0', '--out', directory);
-    expect(code, output).toBe(0);
+    expect({ code, output }).toMatchObject({ code: 0 });
     const { divergences, foreground } = JSON.parse(readFileSync(path.join(directory, 'healing.json'), 'utf8')) as { divergences: { keys: number; keysPulled: number; bytes: number; bytesExchanged: number }[]; foreground: { windows: { name: string; perSecond: number }[] } };
     expect(divergences.slice(0, 2).map(({ keys, keysPulled }) => [keys, keysPulled])).toEqual([[1, 1], [5, 5]]);
     expect(divergences.at(-1)?.keysPulled).toBeGreaterThanOrEqual(500);
@@ -136,7 +136,7 @@ describe('the benchmarks', () => {
 
   it('timeline: kill and freeze each member, and lose nothing', async () => {
     const { code, output } = await bench('timeline', '--rate', '30', '--keys', '50', '--calm-seconds', '1', '--away-seconds', '1', '--out', directory);
-    expect(code, output).toBe(0);
+    expect({ code, output }).toMatchObject({ code: 0 });
     const { timelines } = JSON.parse(readFileSync(path.join(directory, 'timeline.json'), 'utf8')) as { timelines: { faults: { member: string; fault: string }[] }[] };
     expect(timelines[0]?.faults.map(({ member, fault }) => `${member} ${fault}`)).toEqual(['killed', 'frozen'].flatMap((fault) => ['n1', 'n2', 'n3'].map((member) => `${member} ${fault}`)));
   });
@@ -146,7 +146,7 @@ describe('the benchmarks', () => {
     ['micro', ['--keys', '200'], 21],
   ] as const)('%s: measure what there is to measure', async (name, options, count) => {
     const { code, output } = await bench(name, ...options, '--out', directory);
-    expect(code, output).toBe(0);
+    expect({ code, output }).toMatchObject({ code: 0 });
     const { results } = JSON.parse(readFileSync(path.join(directory, `${name}.json`), 'utf8')) as { results: Record<string, number>[] };
     expect(results).toHaveLength(count);
     for (const { perSecond, median } of results) expect(perSecond ?? median).toSatisfy(Number.isFinite);

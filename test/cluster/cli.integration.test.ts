@@ -94,6 +94,7 @@ describe('dtp up', () => {
     const { dtp, events, isUp } = startUp(cluster);
     await isUp();
     const pids = pidsOf(events());
+    expect(alive(pids)).toHaveLength(3);
     dtp.child.kill('SIGKILL');
     await eventually('all nodes have ended', () => alive(pids).length === 0);
   });

@@ -1,6 +1,6 @@
 /** The stories that `dtp explain` tells of real processes: under each protocol what must come before what, and why one is aborted. */
 import { beforeAll, describe, expect, it } from 'vitest';
-import { connect, type CommitProtocol, type Database, type Story, type Transaction } from '../../client/index.ts';
+import { connect, type CommitProtocol, type Database, type Trace, type Transaction } from '../../client/index.ts';
 import { all, coordinatorOf, expectBefore, expectCommitOrder } from '../unit/commit/story-order.ts';
 import { eventually, untilWhole, useClusters } from './harness.ts';
 import type { TestCluster } from './harness.ts';
@@ -33,7 +33,7 @@ async function writeAlone(db: Database, protocol: CommitProtocol): Promise<strin
 }
 
 /** The story of a write, when all nodes have applied it and said so. */
-async function storyOfWrite(protocol: CommitProtocol): Promise<{ name: string; story: Story }> {
+async function storyOfWrite(protocol: CommitProtocol): Promise<{ name: string; story: Trace }> {
   return withDatabase(async (db) => {
     const name = await writeAlone(db, protocol);
     let story = await db.explain(name);
@@ -83,16 +83,16 @@ describe('an aborted transaction', () => {
     // With two replicas there are three groups, each with its coordinator. Transactions whose homes are in different ones meet at the replicas.
     const groups = await makeCluster({ config: { ...patient, replicationFactor: 2 } });
     await groups.start();
-    await withDatabase((db) => abortedByAnother(db, groups), groups);
+    await withDatabase((db) => expectAbortByAnother(db, groups), groups);
   });
 
-  async function abortedByAnother(db: Database, groups: TestCluster): Promise<void> {
+  async function expectAbortByAnother(db: Database, groups: TestCluster): Promise<void> {
     const attempts: Transaction[] = [];
     const write = (first: string): Promise<void> => db.transaction((tx) => {
       attempts.push(tx);
       for (const key of [first, 'contended']) tx.set(key, 1);
     });
-    let aborted: Story | undefined;
+    let aborted: Trace | undefined;
     await eventually('two of them meet', async () => {
       attempts.length = 0;
       await Promise.all(Array.from({ length: 12 }, (_, i) => write(`own ${i}`)));
@@ -100,7 +100,7 @@ describe('an aborted transaction', () => {
       aborted = stories.find(({ outcome, reason, key, events }) => outcome === 'aborted' && reason === 'conflict' && key === 'contended' && events.some(({ vote }) => vote === 'conflict'));
       return aborted !== undefined;
     });
-    const story = aborted as Story;
+    const story = aborted as Trace;
     const refusals = story.events.filter(({ what, vote }) => what === 'sent' && vote === 'conflict');
     expect(refusals.length).toBeGreaterThan(0);
     for (const { key, holder } of refusals) {
@@ -123,7 +123,7 @@ describe('dtp explain', () => {
     const text = await cluster.dtp('explain', transaction);
     expect(text).toMatchObject({ code: 0, stderr: '' });
     expect(text.stdout).toMatch(/^n\d:\d+:\d+ \(dtp\) is committed at \d+\n.*\n\nRequest\n {2} *0\.00 {2}n\d .* a client asks to commit, under dtp\n\nVotes\n/);
-    const json = JSON.parse((await cluster.dtp('explain', transaction, '--json')).stdout) as Story;
+    const json = JSON.parse((await cluster.dtp('explain', transaction, '--json')).stdout) as Trace;
     expect(json).toMatchObject({ found: true, transaction, outcome: 'committed' });
     expect(json.events.length).toBeGreaterThan(10);
   });

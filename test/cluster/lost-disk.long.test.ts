@@ -66,12 +66,11 @@ class Stage {
     return (await this.db.status()).find(({ id }) => id === this.victim.id);
   }
 
-  async end(): Promise<void> {
+  async end(): Promise<{ violations: unknown[]; verify: { code: number | null } }> {
     this.#goesOn = false;
     await this.#work;
     await agreement(this.db, performance.now(), timeoutMs);
-    expect(await this.#bank.verify(this.db, this.#tellers)).toEqual([]);
-    expect(await this.cluster.dtp('verify')).toMatchObject({ code: 0 });
+    return { violations: await this.#bank.verify(this.db, this.#tellers), verify: await this.cluster.dtp('verify') };
   }
 }
 
@@ -85,7 +84,7 @@ describe('a node that lost its disk', () => {
     await stage.victim.start();
     await stage.untilReborn();
     await stage.progress('with it');
-    await stage.end();
+    expect(await stage.end()).toMatchObject({ violations: [], verify: { code: 0 } });
   });
 });
 
@@ -113,6 +112,6 @@ describe('a node that gets an older image of its disk, of which nobody told it',
     await victim.start();
     await stage.untilReborn();
     await stage.progress('with it');
-    await stage.end();
+    expect(await stage.end()).toMatchObject({ violations: [], verify: { code: 0 } });
   });
 });

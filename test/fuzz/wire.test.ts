@@ -101,12 +101,14 @@ describe.each(Object.entries(doors))('the decoder of a %s', (_name, { decode, or
 
   it('withstands random bytes', () => {
     const chance = new Chance(1);
-    for (let i = 0; i < 8_000; i++) taken(decode, chance.bytes(chance.below(i % 10 === 0 ? 2_000 : 40)));
+    const inputs = Array.from({ length: 8_000 }, (_, i) => chance.bytes(chance.below(i % 10 === 0 ? 2_000 : 40)));
+    expect(inputs.filter((bytes) => taken(decode, bytes)).length).toBeLessThan(inputs.length / 2);
   });
 
   it('withstands sequences of greedy tokens', () => {
     const chance = new Chance(2);
-    for (let i = 0; i < 8_000; i++) taken(decode, Uint8Array.from({ length: chance.below(60) }, () => chance.pick(greedy)));
+    const inputs = Array.from({ length: 8_000 }, () => Uint8Array.from({ length: chance.below(60) }, () => chance.pick(greedy)));
+    expect(inputs.filter((bytes) => taken(decode, bytes)).length).toBeLessThan(inputs.length / 2);
   });
 
   it('withstands well-formed bytes with mutations, some of which it takes', () => {

@@ -56,7 +56,7 @@ async function countUp(db: Database, protocol: CommitProtocol): Promise<boolean>
   }
 }
 
-async function run({ db, cluster, sleep }: Simulation, protocol: CommitProtocol, other: CommitProtocol, { moment, nth = 1, when = 'before' }: Step): Promise<void> {
+async function expectWhole({ db, cluster, sleep }: Simulation, protocol: CommitProtocol, other: CommitProtocol, { moment, nth = 1, when = 'before' }: Step): Promise<void> {
   const [coordinator] = cluster.replicasOf(left) as [string];
   await db.transaction((tx) => {
     tx.set(left, 0);
@@ -85,7 +85,7 @@ describe.each(commitProtocols)('a coordinator of %s', (protocol) => {
     // Few of them are beside each protocol in turn.
     for (let seed = i; seed < i + effort('protocols beside that of a lost coordinator'); seed++) {
       const other = commitProtocols[seed % commitProtocols.length] as CommitProtocol;
-      await simulate({ seed: seed % commitProtocols.length, nodes: 3 }, (simulation) => run(simulation, protocol, other, step));
+      await simulate({ seed: seed % commitProtocols.length, nodes: 3 }, (simulation) => expectWhole(simulation, protocol, other, step));
     }
   });
 });

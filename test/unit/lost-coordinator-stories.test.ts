@@ -1,12 +1,12 @@
 /** What is told of transactions whose coordinator dies, from what the others remember: who recovers it and why, in which rounds, what it waits for. */
 import { describe, expect, it } from 'vitest';
-import type { DtpError, Story, TraceEvent } from '../../client/index.ts';
+import type { DtpError, Trace, TraceEvent } from '../../client/index.ts';
 import { simulate, type Simulation } from '../../node/testing/index.ts';
 
-const kinds = ({ events }: Story, ...whats: TraceEvent['what'][]): TraceEvent[] => events.filter(({ what }) => whats.includes(what));
+const kinds = ({ events }: Trace, ...whats: TraceEvent['what'][]): TraceEvent[] => events.filter(({ what }) => whats.includes(what));
 
 /** Each promise and acceptance is on the disk before it is sent; what was sent is told before its receipt, but where the node that died said it. */
-function expectInOrder({ events }: Story, dead: string): void {
+function expectInOrder({ events }: Trace, dead: string): void {
   events.forEach((event, i) => {
     const before = events.slice(0, i);
     if (event.what === 'sent' && (event.message === 'promise' || event.message === 'accepted')) {
@@ -18,7 +18,7 @@ function expectInOrder({ events }: Story, dead: string): void {
   });
 }
 
-async function storyWhen({ db, sleep }: Simulation, name: string, isTrue: (story: Story) => boolean): Promise<Story> {
+async function storyWhen({ db, sleep }: Simulation, name: string, isTrue: (story: Trace) => boolean): Promise<Trace> {
   for (;;) {
     const story = await db.explain(name);
     if (isTrue(story)) return story;

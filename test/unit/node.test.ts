@@ -52,7 +52,7 @@ describe('a node that stood still', () => {
     world.host('n2').pause(forMs);
     await world.runFor(forMs + 500);
     expect([(lagOf('n2')?.exchanges ?? 0) - before, cluster.failures]).toEqual([compares ? 2 : 0, []]);
-    for (const id of cluster.ids) expect((lagOf(id)?.lastAgreementMs ?? 0) < 1_000, id).toBe(compares && id === 'n2');
+    for (const id of cluster.ids) expect([id, (lagOf(id)?.lastAgreementMs ?? 0) < 1_000]).toEqual([id, compares && id === 'n2']);
   });
 });
 

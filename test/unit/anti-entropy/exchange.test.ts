@@ -160,6 +160,7 @@ describe('an exchange', () => {
       if (random.chance(0.7)) pair.deliver();
     }
     pair.heal();
+    expect(pair.areEqual).toBe(true);
   });
 
   it('cut off at any point leaves both sides valid, and begins again with the next session', () => {
@@ -182,6 +183,7 @@ describe('an exchange', () => {
       // The rest is lost with the session.
       pair.connect();
       pair.heal();
+      expect(pair.areEqual).toBe(true);
     }
   });
 

@@ -28,6 +28,7 @@ describe('connect', () => {
     cluster.nodes[2]?.kill();
     const db = await cluster.connect({ nodes: cluster.view.members.map(({ url }) => url) });
     await cluster.world.settle(db.set('k', 1));
+    expect(await cluster.world.settle(db.get('k'))).toBe(1);
     cluster.nodes[2]?.start();
     await cluster.world.until(() => cluster.nodes[2]?.sessions.size === 1, 5_000);
   });

@@ -1,16 +1,16 @@
 /** Checks the order of the events that `db.explain` returns. */
 import { expect } from 'vitest';
-import type { CommitProtocol, Story, TraceEvent } from '../../../client/index.ts';
+import type { CommitProtocol, Trace, TraceEvent } from '../../../client/index.ts';
 
 type Pattern = Partial<TraceEvent>;
 const matches = (event: TraceEvent, pattern: Pattern): boolean =>
   Object.entries(pattern).every(([field, value]) => event[field as keyof TraceEvent] === value);
-export const all = ({ events }: Story, pattern: Pattern): number[] =>
+export const all = ({ events }: Trace, pattern: Pattern): number[] =>
   events.flatMap((event, i) => (matches(event, pattern) ? [i] : []));
 
 /** Each pattern matches the given number of events, and those of the first come before those of the second. */
 export function expectBefore(
-  story: Story,
+  story: Trace,
   [first, firsts]: [Pattern, number],
   [second, seconds]: [Pattern, number],
 ): void {
@@ -23,7 +23,7 @@ export function expectBefore(
 export const coordinatorOf = (name: string): string => name.split(':')[0] as string;
 
 /** For a commit that waited for the votes of all three nodes. */
-export function expectCommitOrder(story: Story, name: string, protocol: CommitProtocol): void {
+export function expectCommitOrder(story: Trace, name: string, protocol: CommitProtocol): void {
   const node = coordinatorOf(name);
   expect(story).toMatchObject({ transaction: name, protocol, outcome: 'committed' });
   expect(story.nodes.map((each) => [each.node, each.silent])).toEqual([

@@ -153,7 +153,7 @@ describe('the order of coordination', () => {
     const view = viewOf([{ weight: 1 }, { weight: 2 }, { weight: 4 }, { weight: 0.5 }, {}, {}, {}]);
     const counts = countOf(orders(new Placement(view)).map(([first]) => first as string));
     const unit = 1_024 / 10.5;
-    for (const { id, weight } of view.members) expect(Math.abs((counts.get(id) ?? 0) / (unit * weight) - 1), id).toBeLessThan(0.3);
+    for (const { id, weight } of view.members) expect(Math.abs((counts.get(id) ?? 0) / (unit * weight) - 1), `the share of ${id}`).toBeLessThan(0.3);
   });
 
   it('is the same wherever it is computed, and whatever was computed before', () => {

@@ -53,7 +53,7 @@ const { value } = fc.letrec((tie) => ({
 describe('a value', () => {
   it('comes back exactly as it was, whatever it is made of', async () => {
     await fc.assert(
-      fc.property(value, (original) => identical(original, roundTrip(original))),
+      fc.property(value, (original) => void expect(identical(original, roundTrip(original))).toBe(true)),
       inputsFor('values'),
     );
   });
