@@ -34,6 +34,7 @@ export const engines = {
  */
 export const programs = { node: 'node/main', dtp: 'client/cli/main', 'dashboard-worker': 'client/dashboard/worker' };
 
+const nodeMajor = Number(/\d+/.exec(readJson('package.json').engines.node)[0]);
 const libraryModules = new Set(Object.values(libraries));
 
 /** The compiled file of a module such as `client/index`, relative to `dist`. */
@@ -46,6 +47,13 @@ function write(file, text) {
   mkdirSync(path.join(root, 'dist', dirname(file)), { recursive: true });
   writeFileSync(path.join(root, 'dist', file), text);
 }
+
+/** It comes before the bundles, whose syntax and libraries an older Node.js may not know. */
+const versionCheck = `if (parseInt(process.versions.node) < ${nodeMajor} && !process.versions.bun) {
+  console.error('dtp: this needs Node.js ${nodeMajor} or later, but ' + process.execPath + ' is ' + process.version + '.');
+  process.exit(65);
+}
+`;
 
 /** Points the entries at the bundles, and the compiled modules at each other. It must follow every compilation. */
 export function linkEntries(modules) {
@@ -69,8 +77,9 @@ export default value;\n`;
     write(`embedded/${name}.cjs`, `module.exports = require('../cjs/${name}.cjs');\n`);
   for (const [name, module] of Object.entries(programs)) {
     // An import would first scan the bundle for its exports.
-    const run = `await createRequire(import.meta.url)('${relative(dirname(module), `cjs/${name}.cjs`)}').finished;`;
-    write(`${module}.js`, `#!/usr/bin/env node\nimport { createRequire } from 'node:module';\n${run}\n`);
+    const run = `await loader.createRequire(import.meta.url)('${relative(dirname(module), `cjs/${name}.cjs`)}').finished;`;
+    const cache = name === 'dtp' ? 'loader.enableCompileCache();\n' : '';
+    write(`${module}.js`, `#!/usr/bin/env node\nimport loader from 'node:module';\n${versionCheck}${cache}${run}\n`);
     chmodSync(path.join(root, 'dist', `${module}.js`), 0o755);
   }
   for (const module of modules.filter((each) => exists(unbundledFile(each)))) {

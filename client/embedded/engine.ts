@@ -10,8 +10,13 @@ import type { Engine } from '../wire/embedded.ts';
 import { DtpError } from '../wire/errors.ts';
 
 const packageName = 'dtp-cluster';
+const nodeMajorMin = 26;
 
 export function loadEngine<Exports = Engine>(kind: 'memory' | 'directory' | 'lock'): Exports {
+  const { node, bun, deno } = process.versions;
+  // The lock of an older release would take the directory for one that another process has.
+  if (Number.parseInt(node) < nodeMajorMin && (bun ?? deno) === undefined)
+    throw new DtpError('not-supported', `${packageName} needs Node.js ${nodeMajorMin} or later, but this is ${node}.`);
   let cause: unknown;
   for (const load of requirersOfApplication()) {
     let root: string | undefined;

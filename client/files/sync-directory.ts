@@ -5,6 +5,7 @@
  * refusal is not a failure. Every other error, such as EIO, is one.
  */
 import * as fs from 'node:fs';
+import { promisify } from 'node:util';
 
 const refusals = new Set(['EINVAL', 'EBADF', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS']);
 
@@ -27,8 +28,10 @@ export function syncDirectory(directory: string): void {
 export async function syncDirectoryAsync(directory: string): Promise<void> {
   if (process.platform === 'win32') return;
   const handle = await fs.promises.open(directory, 'r');
-  await handle
-    .sync()
+  await syncFile(handle)
     .catch(rethrowFailure)
     .finally(() => handle.close());
 }
+
+/** Under Yarn's Plug'n'Play, the `sync` of a file handle throws. */
+export const syncFile = (handle: fs.promises.FileHandle): Promise<void> => promisify(fs.fsync)(handle.fd);

@@ -131,7 +131,8 @@ export class TableReader {
 
   #bytes(position: number, length: number): Buffer {
     if (this.#isClosed) throw new Error(`${this.#file} is closed`);
-    const bytes = position + length <= this.#fileBytes ? Buffer.allocUnsafe(length) : null;
+    // A cached page would keep a whole block of the pool alive.
+    const bytes = position + length <= this.#fileBytes ? Buffer.allocUnsafeSlow(length) : null;
     if (bytes === null || fs.readSync(this.#descriptor, bytes, 0, length, position) < length)
       throw new TableDamaged(`${this.#file} ends too early`);
     return bytes;

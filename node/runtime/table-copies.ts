@@ -9,7 +9,7 @@ import { mkdir, open, rename, rm, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { keyringName } from '../../client/formats/encryption/keyring.ts';
-import { syncDirectory } from '../../client/files/sync-directory.ts';
+import { syncDirectory, syncFile } from '../../client/files/sync-directory.ts';
 import type { CopySteps, KeptCopy } from './runtime.ts';
 
 const unfinished = '.unfinished';
@@ -106,7 +106,7 @@ export class TableCopies {
     const text = await open(join(into, noteFile), 'wx');
     try {
       await text.writeFile(note(size));
-      await text.sync();
+      await syncFile(text);
     } finally {
       await text.close();
     }
@@ -138,7 +138,7 @@ async function bytesOf(file: string): Promise<number> {
 async function flush(file: string): Promise<void> {
   const handle = await open(file, 'r+');
   try {
-    await handle.sync();
+    await syncFile(handle);
   } finally {
     await handle.close();
   }

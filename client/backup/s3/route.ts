@@ -1,11 +1,7 @@
 /** Sends one HTTP request to the store, directly or through a proxy. */
-import { setMaxListeners } from 'node:events';
+import { addAbortListener } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
-import { checkServerIdentity } from 'node:tls';
-import { HttpProxyAgent } from 'http-proxy-agent';
-import { HttpsProxyAgent } from 'https-proxy-agent';
-import { getProxyForUrl } from 'proxy-from-env';
 import type { S3Options } from '../api-types.ts';
 import { TargetFault } from '../fault.ts';
 
@@ -17,18 +13,21 @@ export interface HttpResponse {
 
 type Options = https.RequestOptions & { readonly signal: AbortSignal; readonly timeout: number };
 
+/** The fields of `ERR_PROXY_TUNNEL`. */
+type TunnelError = Error & { readonly statusCode?: number; readonly proxyTunnelTimeout?: number };
+
 /** A null proxy is the direct route. */
 export class Route {
   readonly #proxy: URL | null;
-  #pool: { readonly agent: http.Agent; readonly closing: AbortController } | undefined;
+  #agent: http.Agent | undefined;
 
   /**
-   * The routes to try, in order. A proxy from the environment may be meant for other traffic, and earlier releases
-   * ignore it, so the direct route follows it.
+   * The routes to try, in order. A proxy from the environment may be meant for other traffic,
+   * so the direct route follows it.
    */
   static allTo(url: string, { proxy }: S3Options): Route[] {
     if (proxy === false) return [new Route(null)];
-    const text = (proxy ?? proxyFromEnvironment(url)).trim();
+    const text = (proxy ?? proxyFromEnvironment(new URL(url))).trim();
     const named = /^https?:\/\//i.test(text) && URL.canParse(text) ? [new Route(new URL(text))] : [];
     if (proxy === undefined) return [...named, new Route(null)];
     if (named.length === 0)
@@ -52,7 +51,10 @@ export class Route {
   exchange(url: URL, options: Options, body: Uint8Array | undefined, onSilence?: () => void): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       const transport = url.protocol === 'https:' ? https : http;
-      const request = transport.request(url, { ...options, ...this.#proxyOptions(url) }, (response) => {
+      const proxy = this.#proxy?.href;
+      if (proxy !== undefined)
+        this.#agent ??= new transport.Agent({ keepAlive: true, proxyEnv: { HTTP_PROXY: proxy, HTTPS_PROXY: proxy } });
+      const request = transport.request(url, { ...options, agent: this.#agent }, (response) => {
         const chunks: Buffer[] = [];
         response.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', reject);
         response.on('end', () => {
@@ -61,55 +63,30 @@ export class Route {
           if (!request.writableFinished) request.destroy();
         });
       });
-      this.#limitConnecting(request, options);
+      // A request notices its signal only once the proxy has opened the tunnel.
+      const aborts = addAbortListener(options.signal, () => reject(options.signal.reason as Error));
+      request.on('close', () => aborts[Symbol.dispose]());
       request.on('timeout', onSilence ?? (() => request.destroy(new Error('the connection has stalled'))));
-      request.on('error', reject).end(body);
+      request.on('error', (error: TunnelError) => {
+        if (error.statusCode !== undefined) resolve({ status: error.statusCode, headers: {}, body: Buffer.alloc(0) });
+        else reject(error.proxyTunnelTimeout === undefined ? error : new Error('the proxy does not answer'));
+      });
+      request.end(body);
     });
   }
-
-  #proxyOptions({ protocol, hostname }: URL): https.RequestOptions {
-    if (this.#proxy === null) return {};
-    if (this.#pool === undefined || this.#pool.closing.signal.aborted) {
-      const closing = new AbortController();
-      setMaxListeners(0, closing.signal);
-      const Agent = protocol === 'https:' ? HttpsProxyAgent : HttpProxyAgent;
-      this.#pool = { agent: new Agent(this.#proxy, { keepAlive: true, signal: closing.signal }), closing };
-    }
-    // For an IP address, the agent would compare the certificate with the name of the proxy.
-    const host = hostname.replaceAll(/[[\]]/g, '');
-    return {
-      agent: this.#pool.agent,
-      checkServerIdentity: (_name, certificate) => checkServerIdentity(host, certificate),
-    };
-  }
-
-  /** A request's own timeout and signal take effect only once the proxy has accepted the connection. */
-  #limitConnecting(request: http.ClientRequest, { signal, timeout }: Options): void {
-    if (this.#pool === undefined) return;
-    const { closing } = this.#pool;
-    const close = (): void => {
-      request.emit('error', new Error('the proxy does not answer'));
-      closing.abort();
-    };
-    const timer = setTimeout(close, signal.aborted ? 0 : timeout);
-    const end = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', close);
-    };
-    signal.addEventListener('abort', close);
-    request.once('socket', end).once('error', end);
-  }
 }
 
-/** The library gives `host:3128` the scheme of the store's URL, whereas curl and the AWS tools take it as plain HTTP. */
-function proxyFromEnvironment(url: string): string {
-  const proxy = isInExemptDomain(new URL(url)) ? '' : getProxyForUrl(url);
-  return Object.values(process.env).includes(proxy) ? proxy : proxy.replace(/^https:/, 'http:');
-}
+const variable = (name: string): string => process.env[name] || process.env[name.toUpperCase()] || '';
 
-/** For curl and the AWS tools, `NO_PROXY=example.com` covers its subdomains. The library wants a leading dot for that. */
-function isInExemptDomain({ hostname, port, protocol }: URL): boolean {
-  const address = `${hostname}:${port || (protocol === 'https:' ? 443 : 80)}`;
-  const domains = (process.env['no_proxy'] || process.env['NO_PROXY'] || '').toLowerCase().split(/[,\s]+/);
-  return domains.some((domain) => domain !== '' && [hostname, address].some((name) => name.endsWith(`.${domain}`)));
+/** As for curl and the AWS tools, and unlike in Node.js, `host:3128` is plain HTTP, and `NO_PROXY=example.com` covers subdomains. */
+function proxyFromEnvironment({ hostname, port, protocol }: URL): string {
+  const names = [hostname, `${hostname}:${port || (protocol === 'https:' ? 443 : 80)}`];
+  const exempt =
+    variable('no_proxy')
+      .toLowerCase()
+      .match(/[^,\s]+/g) ?? [];
+  const covers = (entry: string): boolean =>
+    entry === '*' || names.some((name) => `.${name}`.endsWith(entry.replace(/^\*?\.?/, '.')));
+  const proxy = exempt.some(covers) ? '' : variable(`${protocol.slice(0, -1)}_proxy`) || variable('all_proxy');
+  return proxy === '' || proxy.includes('://') ? proxy : `http://${proxy}`;
 }

@@ -10,10 +10,8 @@ export interface Recurrence {
   readonly timeZone: string;
 }
 
-const dayMs = 86_400_000;
 /** Schedules that are due together mostly share their expression, and parsing it costs more than enqueuing the job. */
 const occurrences = new LRUCache<string, number>({ max: 1_000 });
-const formats = new LRUCache<string, Intl.DateTimeFormat>({ max: 100 });
 
 /** Infinity if there is no further occurrence. */
 export function occurrenceAfter(recurrence: Recurrence, afterMs: number): number {
@@ -33,7 +31,7 @@ function findOccurrence({ cron, timeZone }: Recurrence, afterMs: number): number
   if (fields.slice(0, fields.length > 5 ? 3 : 2).some((field) => /^([*?]|@hourly)/i.test(field)))
     return next(new Cron(cron, { timezone: timeZone }), afterMs);
   const localTimes = new Cron(cron, { utcOffset: 0 });
-  for (let localMs = afterMs + offsetAt(timeZone, afterMs); ;) {
+  for (let localMs = afterMs + at(afterMs, timeZone).offsetNanoseconds / 1e6; ;) {
     localMs = next(localTimes, localMs);
     const instantMs = localMs === Infinity ? Infinity : firstInstantAt(timeZone, localMs);
     if (instantMs > afterMs) return instantMs;
@@ -42,35 +40,25 @@ function findOccurrence({ cron, timeZone }: Recurrence, afterMs: number): number
 
 /** The first instant at which the zone's clocks show this time or a later one. */
 function firstInstantAt(timeZone: string, localMs: number): number {
-  const hasReached = (ms: number): boolean => ms + offsetAt(timeZone, ms) >= localMs;
-  const candidates = [-dayMs, dayMs].map((shift) => localMs - offsetAt(timeZone, localMs + shift));
-  let low = Math.min(...candidates);
-  let high = Math.max(...candidates);
-  if (low === high || hasReached(low)) return low;
-  while (high - low > 1) {
-    const middle = Math.floor((low + high) / 2);
-    if (hasReached(middle)) high = middle;
-    else low = middle;
-  }
-  return high;
+  const local = at(localMs, 'UTC').toPlainDateTime();
+  const earlier = local.toZonedDateTime(timeZone, { disambiguation: 'earlier' });
+  const isSkipped = !earlier.toPlainDateTime().equals(local);
+  return ((isSkipped && earlier.getTimeZoneTransition('next')) || earlier).epochMilliseconds;
 }
 
-function offsetAt(timeZone: string, ms: number): number {
-  const format = formats.get(timeZone) ?? new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
-  formats.set(timeZone, format);
-  const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d\d):(\d\d)/.exec(format.format(ms)) ?? [];
-  return (sign === '-' ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes));
-}
+const at = (ms: number, timeZone: string): Temporal.ZonedDateTime =>
+  new Temporal.ZonedDateTime(BigInt(Math.floor(ms)) * 1_000_000n, timeZone);
 
 function isTimeZone(timeZone: string): boolean {
   if (typeof timeZone !== 'string') return false;
-  // The runtime accepts abbreviations, but takes BST for Bangladesh, and EST for a zone without daylight saving time.
+  // An abbreviation such as EST would be taken for a zone without daylight saving time.
   if (/^(?!UTC|GMT)[a-z]{3}$/i.test(timeZone)) return false;
   try {
-    offsetAt(timeZone, 0);
+    at(0, timeZone);
     return true;
-  } catch {
-    return false;
+  } catch (error) {
+    if (error instanceof RangeError) return false;
+    throw error;
   }
 }
 
