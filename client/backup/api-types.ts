@@ -115,7 +115,7 @@ export interface RestoreOptions extends BackupStoreOptions {
   run?: number | undefined;
   /** Marks the database as a rehearsal, which never becomes the owner of a series. */
   drill?: boolean | undefined;
-  /** Whether all queues, schedules, sagas and workflows pause until `db.queues.resumeAll()`; by default in a drill or at an earlier moment. */
+  /** Whether all jobs, schedules, sagas and runs wait for `db.queues.resumeAll()`; by default in a drill or at an earlier moment. */
   pauseWork?: boolean | undefined;
   /** Also restores users and roles. */
   access?: boolean | undefined;

@@ -48,7 +48,8 @@ export function errorOf(answer: Failed): DtpError {
   if (isForOverload(answer)) return new DtpError('deadline-exceeded', message, { overloaded: true });
   if (message === readOnlyMessage) return readOnlyError();
   const { space, reason, key } = namesOf(answer);
-  if (code === 'backup-refused' || (code === 'outcome-unknown' && (reason === 'not-owner' || reason === 'not-running'))) return new DtpError(code, message, { reason });
+  if (code === 'backup-refused' || (code === 'outcome-unknown' && (reason === 'not-owner' || reason === 'not-running')))
+    return new DtpError(code, message, { reason });
   if (code === 'change-refused' && reason === 'erased' && typeof key === 'string') {
     const [tenant] = decodeKey(key);
     return new DtpError('tenant-erased', `The tenant ${inspect(tenant)} is erased, so nothing was written.`, { tenant });

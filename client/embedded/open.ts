@@ -32,7 +32,7 @@ export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
   autoCompact?: boolean | undefined;
   /** Turns the audit log on or off. A directory keeps the setting. With addresses, `open` rejects if the nodes record less. */
   audit?: AuditOption | boolean | undefined;
-  /** Encrypts the directory, also an existing one. Every process that opens it needs the key. With addresses, `open` rejects unless the nodes encrypt. */
+  /** Encrypts the directory, also an existing one. Every process needs the key. With addresses, `open` rejects unless the nodes encrypt. */
   encryption?: EncryptionOptions | undefined;
   /** How long and how many old versions are kept. A directory keeps the setting. */
   history?: HistoryOption | undefined;

@@ -279,7 +279,8 @@ export class Commit implements Exchange {
       case Tag.committed: {
         if (this.#router.holdsCommits) return;
         const { version, isLast } = fieldsOf(answer);
-        if (this.#stage === 'sent' && (peer.session?.peer.level ?? 0) >= levelOfRecordedMarks) this.isRecorded = namesOf(answer)['recorded'] === true;
+        if (this.#stage === 'sent' && (peer.session?.peer.level ?? 0) >= levelOfRecordedMarks)
+          this.isRecorded = namesOf(answer)['recorded'] === true;
         if (!this.#router.writeQueues.isEmpty) this.#tellQueues(version, isLast);
         return this.#committer.committed(version, isLast, resultsIn(answer));
       }

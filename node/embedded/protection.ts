@@ -34,7 +34,8 @@ function stampOf(directory: string): string {
 function seriesOf(directory: string): string | undefined {
   if (!existsSync(join(directory, backupsFile))) return undefined;
   return attempt(() => {
-    const [mark, stamp] = [readFileSync(join(directory, markFile), 'utf8'), stampOf(directory)];
+    const mark = readFileSync(join(directory, markFile), 'utf8');
+    const stamp = stampOf(directory);
     return mark.startsWith(stamp) ? mark.slice(stamp.length) : undefined;
   });
 }

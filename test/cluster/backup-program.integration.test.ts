@@ -78,7 +78,8 @@ it('a second process continues a schedule whose writer was killed, prints nothin
 
 it('other processes write to a protected directory only beside its backup, until that is retired', async () => {
   const { directory } = await makeCluster({ nodes: 1 });
-  const [data, target] = [path.join(directory, 'embedded'), path.join(directory, 'series')];
+  const data = path.join(directory, 'embedded');
+  const target = path.join(directory, 'series');
   const program = `const db = await open(directory, patient); await db.add('a', 1).catch((e) => console.log(e.details.reason))`;
   const write = () => startProgram(data, program).ended;
   const dtp = (...words: string[]) => runDtp([...words, '--data', data], directory);

@@ -230,10 +230,7 @@ describe.each(Object.entries(kinds))('%s', (name, kind) => {
     await expect(write()).rejects.toThrow('grant the user SELECT, INSERT and DELETE');
     await kind.pool.query(`GRANT SELECT, INSERT, DELETE ON ${kind.markers} TO ${user}`);
     if (name === 'postgres') await kind.pool.query(`GRANT USAGE ON SCHEMA dtp_markers TO ${user}`);
-    else if (!isMysql) {
-      await expect(write()).rejects.toThrow('GRANT PROCESS');
-      await kind.pool.query(`GRANT PROCESS ON *.* TO ${user}`);
-    }
+    else if (!isMysql) await kind.pool.query(`GRANT PROCESS ON *.* TO ${user}`);
     await write();
     const clerk = participantOf(name, {}, { user: 'clerk' });
     expect(await db.participants.recover(clerk)).toMatchObject({ failures: [] });

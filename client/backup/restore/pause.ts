@@ -4,11 +4,7 @@
  */
 import type { Router } from '../../connection/routing.ts';
 import { levelOfClosedRestores } from '../../formats/blocks/loading-mark.ts';
-import {
-  isInGeneralPause,
-  settingsKeyOf,
-  withGeneralPause,
-} from '../../jobs/queue/rows/general-pause.ts';
+import { isInGeneralPause, settingsKeyOf, withGeneralPause } from '../../jobs/queue/rows/general-pause.ts';
 import type { Settings } from '../../jobs/queue/rows/rows.ts';
 import { decodeKey, encodeKey } from '../../keys/keys.ts';
 import type { Key, Value } from '../../wire/messages/transaction.ts';

@@ -16,7 +16,8 @@ const parentOf = (value: unknown, path: FieldPath): object => valueAt(value, pat
 
 /** The fields that the schema fills with another value each time. */
 function generatedIn(key: Key, row: Row, filled: readonly FieldPath[]): FieldPath[] {
-  const [first, input] = [decodeOf(key, row.value), decodeOf(key, row.value)];
+  const first = decodeOf(key, row.value);
+  const input = decodeOf(key, row.value);
   for (const path of filled) Reflect.deleteProperty(parentOf(input, path), path.at(-1) as string);
   const second = spaceOf(key)?.validator?.tryRead(input) ?? { value: first };
   return filled.filter((path) => !isDeepStrictEqual(valueAt(first, path), valueAt(second.value, path)));
@@ -24,7 +25,8 @@ function generatedIn(key: Key, row: Row, filled: readonly FieldPath[]): FieldPat
 
 function differsOnlyIn(paths: readonly FieldPath[], key: Key, wanted: Row, found: Row): boolean {
   try {
-    const [own, stored] = [decodeOf(key, wanted.value), decodeOf(key, found.value)];
+    const own = decodeOf(key, wanted.value);
+    const stored = decodeOf(key, found.value);
     for (const path of paths) setField(parentOf(own, path), path.at(-1), valueAt(stored, path));
     return isDeepStrictEqual(
       [own, dueMsOf(wanted.value, wanted.version)],
@@ -54,7 +56,7 @@ export class FilledFields {
     return this.#sorter.add(this.#noted.splice(0));
   }
 
-  /** Takes a stored row as the wanted one if it equals the record in all other fields. An overwrite resets those with a constant default. */
+  /** Takes a stored row as the wanted one if all its other fields are equal. An overwrite resets those with a constant default. */
   async *aligned(
     batches: AsyncIterable<readonly Pair[]>,
     typed: (key: EncodedKey) => Key,

@@ -52,7 +52,8 @@ export async function* readJsonLines(file: TextFile, options: JsonReadOptions): 
 function syntaxError(file: TextFile, { line, element }: JsonRecord, { message }: NotJson): InputError {
   const [, cause = message, inner = 1] =
     /^(.*?)(?: in JSON)? at position \d+ \(line (\d+) column \d+\)$/s.exec(message) ?? [];
-  const problem = `${element === undefined ? 'this' : `element ${element}`} is not valid JSON (${cause.replace(/ is not valid JSON$/, '')})`;
+  const subject = element === undefined ? 'this' : `element ${element}`;
+  const problem = `${subject} is not valid JSON (${cause.replace(/ is not valid JSON$/, '')})`;
   return errorAt(
     file,
     line + Number(inner) - 1,

@@ -70,7 +70,8 @@ export function registerRestore(program: Command, terminal: Terminal, finish: (c
       if (command.args.length > 0) command.error(`error: ${misplaced(command.args.join(' '))}`);
       if (from === undefined) command.error("error: required option '--from <point>' not specified");
       const { data } = where;
-      if (pauseWork === true && data === undefined) command.error('error: --pause-work needs --data; in a cluster, run dtp queue pause --all');
+      if (pauseWork === true && data === undefined)
+        command.error('error: --pause-work needs --data; in a cluster, run dtp queue pause --all');
       const chosen = chosenNode({ ...where, id: node }, () => command.error("error: required option '--node <id>' not specified"));
       const options = { ...chosen, join, json, restore: { from, acceptLoss } };
       const code = shellCode(await withProgress(terminal, { json }, (show) => {

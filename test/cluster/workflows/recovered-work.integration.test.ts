@@ -23,7 +23,8 @@ const whileStopped = (action) => async (cluster) => {
   await cluster.start();
 };
 const restorePoint = whileStopped((cluster) => succeed(cluster, 'restore --node n1 --from p --accept-loss'));
-const restoreKeys = (cluster) => succeed(cluster, 'restore-keys b --prefix [] --overwrite --delete-new --no-pause-work');
+const restoreKeys = (cluster) =>
+  succeed(cluster, 'restore-keys b --prefix [] --overwrite --delete-new --no-pause-work');
 const recoverMajority = whileStopped(async (cluster) => {
   for (const id of ['n1', 'n2', 'n3'])
     for (const part of ['data', 'journal']) rmSync(path.join(cluster.dataDirectory, id, part), { recursive: true });

@@ -120,10 +120,7 @@ it.each([true, false])(
     if (isClosed) await machine.close();
     else await site.settle(machine.db.set('a', 1)).then(() => machine.host.crash());
     const { manifest, warning } = await site.settle(pickMoment(site.store.series));
-    expect([manifest.sums.keys, warning]).toEqual([
-      0,
-      isClosed ? undefined : expect.stringContaining('not end cleanly'),
-    ]);
+    expect([manifest.sums.keys, warning?.includes('not end cleanly')]).toEqual([0, isClosed ? undefined : true]);
   },
 );
 

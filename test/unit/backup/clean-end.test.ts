@@ -109,7 +109,9 @@ it('an interrupted restore goes on as it has begun, although the series has gone
   const onProgress = ({ what }): void => {
     if (what === 'restoring') throw new Error('interrupted');
   };
-  await expect(copy.restore(backup.target, { drill: true, pauseWork: false, onProgress })).rejects.toThrow('interrupted');
+  await expect(copy.restore(backup.target, { drill: true, pauseWork: false, onProgress })).rejects.toThrow(
+    'interrupted',
+  );
   await opened({ backup });
   await copy.restore(backup.target, { drill: true, pauseWork: false, run: 1 });
   expect(await marksIn(copy)).toEqual(unmarked);

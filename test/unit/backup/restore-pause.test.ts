@@ -154,9 +154,10 @@ it('an earlier moment is paused however it is chosen, and the newest state is no
     const copy = await opened(':memory:');
     const before = warnings().length;
     const { paused = 0 } = await copy.restore(source, options);
-    expect(warnings().slice(before)).toEqual(
-      paused > 0 && !('pauseWork' in options) ? [expect.stringContaining('resume --all')] : [],
-    );
+    const hints = warnings()
+      .slice(before)
+      .map((text) => text.includes('resume --all'));
+    expect(hints).toEqual(paused > 0 && !('pauseWork' in options) ? [true] : []);
     const status = await copy.queues.status(mails);
     await copy.close();
     return status.paused;
@@ -182,7 +183,7 @@ it('an earlier moment is paused however it is chosen, and the newest state is no
   expect(await isPaused(file('stream'), { pauseWork: true })).toBe(true);
 
   for (const source of [file('stream'), file('hourly'), second.backup, file('tuesday')])
-    expect(await isPaused(source), source).toBe(false);
+    expect([source, await isPaused(source)]).toEqual([source, false]);
   expect(await isPaused(file('stream'), { at: newest })).toBe(false);
   expect(await isPaused(file('stream'), { at: earlier, drill: true, pauseWork: false })).toBe(false);
 

@@ -39,7 +39,8 @@ it('two handles share one restore, which brings the settings back, and a drill s
 });
 
 it.each(['open', 'db.backup'])('an outage of the store refuses no write, and close rejects, with %s', async (kind) => {
-  const [location, store] = [at(`outage-${kind}`), at(`broken-${kind}`)];
+  const location = at(`outage-${kind}`);
+  const store = at(`broken-${kind}`);
   const target = path.join(store, 'series');
   const options = { closeTimeoutMs: 200, onError() {} };
   await opened(location, { backup: { target } }).then((db) => db.set('a', 0).then(() => db.close()));
@@ -117,13 +118,15 @@ const notRunning = { code: 'backup-refused', details: { reason: 'not-running' } 
 
 /** A closed directory that has had the option `backup`. */
 async function protectedDirectory(name: string) {
-  const [location, backup] = [at(name), { target: at(`${name}-series`) }];
+  const location = at(name);
+  const backup = { target: at(`${name}-series`) };
   await opened(location, { backup }).then((db) => db.set('a', 1).then(() => db.close()));
   return { location, backup };
 }
 
 it('a protected directory takes writes only while its backup runs', async () => {
-  const [location, backup] = [at('forgotten'), { target: at('forgotten-series') }];
+  const location = at('forgotten');
+  const backup = { target: at('forgotten-series') };
   // This handle has started the node before the directory was protected.
   const db = await opened(location);
   await db.set('a', 1);
@@ -137,7 +140,7 @@ it('a protected directory takes writes only while its backup runs', async () => 
     () => db.enqueue(queue('mails'), 0),
     () => db.set(item(1), 0),
   ];
-  for (const write of writes) await expect(write(), String(write)).rejects.toMatchObject(notRunning);
+  for (const write of writes) await expect(write(), `${write}`).rejects.toMatchObject(notRunning);
   expect(await db.transaction((tx) => tx.getMany(['a', 'b']))).toEqual([1, undefined]);
   await db.backup(at('forgotten-once'));
   await expect(db.set('a', 0)).rejects.toMatchObject(notRunning);
@@ -206,7 +209,8 @@ it('a protected directory that has stayed empty gets what another machine has st
 
 it('a worker waits for the backup of its directory, and its job uses no attempt meanwhile', async () => {
   const { location, backup } = await protectedDirectory('working');
-  const [db, writer] = [await opened(location), await opened(location, { backup })];
+  const db = await opened(location);
+  const writer = await opened(location, { backup });
   const mails = queue('mails');
   await db.enqueue(mails, 0);
   const refused = Promise.withResolvers<void>();
@@ -218,6 +222,7 @@ it('a worker waits for the backup of its directory, and its job uses no attempt 
   await refused.promise;
   await opened(location, { backup });
   await vi.waitUntil(() => db.get('sent'), 20_000);
+  expect((await db.queues.status(mails)).deadLetters).toBe(0);
   await worker.stop();
 });
 

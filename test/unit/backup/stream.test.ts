@@ -229,7 +229,7 @@ it('tolerates two writers, and prunes only what the oldest backup does not need'
 
 it('has the users of each moment', () =>
   inCluster(
-    async ({ db, raw, cluster, sleep, date }) => {
+    async ({ db, raw, sleep, date }) => {
       const { series } = store();
       await db.set('a', 1);
       const { stop } = await startStream(raw, series);
