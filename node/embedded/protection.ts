@@ -4,8 +4,8 @@
  * The option `backup` of `open` marks the directory as protected, until that backup is retired. Each running backup holds a shared lock,
  * which outlasts pauses, outages of the store and moves of the node. The node refuses writes while there is the mark and no such lock.
  */
-import { existsSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readFileSync, realpathSync, rmSync, statSync } from 'node:fs';
+import { isAbsolute, join } from 'node:path';
 import { replaceFile } from '../../client/files/replace-file.ts';
 import type { Attachment } from '../../client/wire/embedded.ts';
 import { tryOr } from '../../client/wire/try-or.ts';
@@ -46,7 +46,10 @@ const isMarked = (directory: string): boolean => seriesOf(directory) !== undefin
 export function seriesMismatch(directory: string, series: string): string | undefined {
   if (!existsSync(join(directory, backupsFile))) return 'has no continuous backup';
   const own = seriesOf(directory) ?? series;
-  return own === series ? undefined : `is backed up to ${own}`;
+  const real = (location: string): string | undefined => attempt(() => realpathSync(location));
+  // A series on a disk may have moved with its project, or have another mount. Its rules of ownership then decide.
+  const isMoved = isAbsolute(own) && real(series) !== undefined && (real(own) ?? real(series)) === real(series);
+  return own === series || isMoved ? undefined : `is backed up to ${own}`;
 }
 
 /** The node's side, as `Runtime.watchBackup`. `open` connects after it has set the mark, so a new client is the time to look for that. */

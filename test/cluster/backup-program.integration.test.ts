@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
+import { renameSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect, open, verifyBackups, type Database } from '../../client/index.ts';
@@ -110,4 +111,19 @@ it('other processes write to a protected directory only beside its backup, until
   await holder.set('c', 3);
   await (await withBackup()).close();
   expect(await write()).toContain('not-running');
+});
+
+it('a command finds the series of a project that has moved, and begins none at the old place', async () => {
+  const { directory } = await makeCluster({ nodes: 1 });
+  const [before, after] = ['before', 'after'].map((name) => path.join(directory, name));
+  const backup = { target: path.join(before, 'series') };
+  await using db = await open(path.join(before, 'data'), { backup, connectTimeoutMs: 60_000 });
+  await db.set('a', 1).then(() => db.close());
+  renameSync(before, after);
+  const set = (series: string) => runDtp(['set', 'b', '2', '--data', 'data', '--backup', series], after);
+  expect((await set(backup.target)).stderr).toContain('does not exist');
+  expect(await set('series/')).toMatchObject({ code: 0 });
+  await using copy = await open(':memory:');
+  await copy.restore(path.join(after, 'series'));
+  expect(await copy.getMany(['a', 'b'])).toEqual([1, 2]);
 });

@@ -67,6 +67,7 @@ export class StreamWriter {
   #chunk: { readonly folder: Folder; segments: number } | null = null;
   /** The version of the users and roles that were stored last; null if they are not included. */
   #usersVersion: Version | null | undefined;
+  #disconnections = 0;
 
   constructor(cluster: RawCluster, run: Run, lagMs: number, options: WriterOptions) {
     const { from, timeMs } = run.start;
@@ -192,7 +193,11 @@ export class StreamWriter {
 
   async #changedUsers(): Promise<Row | null> {
     if (this.#options.withoutAccess === true) return null;
-    if (this.#usersVersion === undefined) this.#usersVersion = (await this.#cluster.mayHaveUsers()) ? 0 : null;
+    // Nodes get logins by a restart.
+    const { disconnections } = this.#cluster.calls.router;
+    if (this.#usersVersion === undefined || (this.#usersVersion === null && disconnections !== this.#disconnections))
+      this.#usersVersion = (await this.#cluster.mayHaveUsers()) ? 0 : null;
+    this.#disconnections = disconnections;
     if (this.#usersVersion === null) return null;
     try {
       const users = await readUsers(this.#cluster);

@@ -14,7 +14,7 @@ import { marksOf } from '../queue/rows/repetition.ts';
 import type { OwnerCheck } from '../queue/rows/round-owners.ts';
 import { AttemptRounds } from '../queue/rows/rounds.ts';
 import type { LastFailure } from '../queue/rows/rows.ts';
-import { errorKindOf } from '../queue/worker/error-kinds.ts';
+import { errorKindOf, unrepeatableMs } from '../queue/worker/error-kinds.ts';
 import { postponeMsMax } from '../queue/worker/failures.ts';
 import { isA, isClusterTimeout, verdictOn, type Verdict } from '../queue/worker/outage.ts';
 import { PermanentError, RetryLater } from '../queue/queue.ts';
@@ -65,8 +65,6 @@ type FailureKind = 'counted' | 'final' | 'postponed' | 'bug' | 'unstorable';
 const stepChannel = tracingChannel<StepEvent, StepEvent>('dtp-cluster:step');
 export const backoffMaxMsDefault = 300_000;
 const stuckAfterAttempts = 3;
-/** An operator can retry such a step sooner, after its correction. */
-const unrepeatableMs = 86_400_000;
 /** A step that needs a result is stuck after this many attempts. Without strict rules, a failed run gives it up then. */
 export const outcomeAttempts = 10;
 

@@ -82,7 +82,8 @@ export class Waits {
   msUntil(step: Pending, run = this.#log.run): number {
     const { clock } = this.#log.consumer;
     const open = run.open[step.label];
-    if (isHeld(step)) return Infinity;
+    // A signal that has come in time is not overtaken by the deadline.
+    if (isHeld(step) && run.unread.some(([, channel]) => step.channels?.includes(channel))) return Infinity;
     if (open?.due === undefined)
       return step.delayMs === 0 || (step.fn !== undefined && open?.awaitsOperator !== true) ? 0 : Infinity;
     if ('runAt' in open.due) return open.due.runAt - clock.calendarMs;

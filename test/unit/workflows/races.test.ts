@@ -256,3 +256,16 @@ it('is stuck if it waits again after a race that a failure has won', () =>
     await launch(workflow('w', again));
     expect((await reaches('stuck')).error).toContain('wf.race');
   }));
+
+it.each([
+  [500, 1],
+  [3_000, undefined],
+])('a receive beside the handler of a failure keeps its deadline: a signal after %i ms gives %s', (ms, received) =>
+  withRun(async ({ launch, send, sleep, result }) => {
+    const pack = (wf) =>
+      wf.step('pack', raise(new PermanentError('no'))).catch(() => wf.step('repack', () => sleep(5_000)));
+    await launch(workflow('w', async (wf) => (await Promise.all([next(wf), pack(wf)]))[0]));
+    await sleep(ms).then(() => send('x', 1));
+    expect(await result()).toEqual(completed(received));
+  }),
+);

@@ -8,12 +8,15 @@ import { tryOr } from '../../../wire/try-or.ts';
  * - `unready`: the call works after a migration, so the work waits. No attempt is counted.
  * - `outdated`: the call needs another definition of its space. A job or saga waits for another worker, and a run is stuck.
  * - `mistake`: the program is wrong. A run is stuck, because a bad deployment must not compensate runs.
- * - `unrepeatable`: like `mistake`, but each attempt may commit a write alone. A job or saga fails at once.
+ * - `unrepeatable`: like `mistake`, but each attempt may commit a write alone. A job fails at once, and a run or saga waits.
  * - `access`: like `mistake`, for the worker's address, login or rights. From a joined system, it is an unclear failure.
  * - `failure`: it may pass or not, and counts towards `maxAttempts`. A transaction step waits if the call can be repeated.
  */
 export type ErrorKind =
   'refusal' | 'outage' | 'unready' | 'outdated' | 'mistake' | 'unrepeatable' | 'access' | 'failure';
+
+/** The wait after an `unrepeatable` error. An operator can retry sooner, after the correction. */
+export const unrepeatableMs = 86_400_000;
 
 type Rule = ErrorKind | ((details: DtpError['details']) => ErrorKind);
 

@@ -4,7 +4,7 @@ import type { Transaction } from '../../../transaction-api.ts';
 import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { DeadLetterHook, type DeadLetterListener } from './dead-letters.ts';
-import { errorKindOf } from './error-kinds.ts';
+import { errorKindOf, unrepeatableMs } from './error-kinds.ts';
 import { errorText, stackOf } from '../error-text.ts';
 import { interruptionBy, isTagged } from './lease.ts';
 import { isA, verdictOn, type Verdict } from './outage.ts';
@@ -102,7 +102,8 @@ export class Failures {
     const { failures = 0, outages = 0 } = claim.envelope;
     // A workflow's message can start below 0, which shortens the backoff in workers of 0.4.0.
     const postponements = Math.max(0, claim.envelope.postponements ?? 0);
-    const isAtFault = fault.kind === 'job';
+    const isUnrepeatable = errorKindOf(thrown) === 'unrepeatable';
+    const isAtFault = fault.kind === 'job' && !(isUnrepeatable && keys.feature === 'saga');
     // An interrupted action runs again even if its saga is aborted, so an abort would wait for the end of an unclear failure.
     const isInterrupted =
       fault.kind === 'outage' || (fault.kind === 'other' && isA(thrown, Error) && isTransient(thrown));
@@ -114,7 +115,7 @@ export class Failures {
           ...(isInterrupted && interruptionBy(claim.lease)),
         };
     const isOfData = keys.feature === 'saga' && errorKindOf(thrown) === 'refusal';
-    const isFinal = isOfData || isA(thrown, PermanentError) || errorKindOf(thrown) === 'unrepeatable';
+    const isFinal = isOfData || isA(thrown, PermanentError) || isUnrepeatable;
     const kind = !isAtFault ? 'postponed' : isFinal ? 'final' : 'counted';
     return db.transaction(async (tx) => {
       const entry = await tx.entry<Envelope>(key);
@@ -138,7 +139,7 @@ export class Failures {
         isAtFault ? failures : postponements,
         isAtFault ? backoffMaxMs : Math.min(backoffMaxMs, postponeMsMax),
       );
-      await this.#retry(tx, claim, failure.envelope, delayMs);
+      await this.#retry(tx, claim, failure.envelope, isUnrepeatable ? unrepeatableMs : delayMs);
     });
   }
 
