@@ -15,9 +15,8 @@ it('open goes by the status of a node of 0.7.0, and rejects what that does not c
       const { environment } = old.routerOf(await cluster.connect({ user }));
       await (await dtp.open(cluster.nodes.map(urlOf), { environment, ...options })).close();
     };
-    await open({ audit: true });
+    await expect(open({ audit: true })).rejects.toThrow('no audit log on n1, n2, n3');
     await expect(open({ encryption: { key: { value: 'ab'.repeat(32) } } })).rejects.toThrow('plain text on n1, n2, n3');
-    await expect(open({ audit: { writes: ['account'] } })).rejects.toThrow('upgrade them first');
     await expect(open({ audit: true }, 'pat')).rejects.toThrow('upgrade them first');
   });
 });
