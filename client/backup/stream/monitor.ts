@@ -149,7 +149,8 @@ export class Monitor {
         this.#unstored = undefined;
         return records;
       }
-      const stored = records.facts.get(name)?.stored ?? records.facts.get(restoreRecord)?.link?.loaded?.at;
+      const { link, unlinked = link } = records.facts.get(restoreRecord) ?? {};
+      const stored = records.facts.get(name)?.stored ?? unlinked?.loaded?.at;
       if (this.#unstored === undefined || this.#unstored.stored !== stored)
         this.#unstored = { stored, checked: stored, sinceMs: Infinity };
       const unstored = this.#unstored;

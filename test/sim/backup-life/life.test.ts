@@ -23,3 +23,7 @@ it('a copy with an undecided record of its backup reports its lag in time', asyn
 it('an empty owner may release the lock during a deployment, before its first write', async () => {
   await expect(new Life(519_418_123).run()).resolves.toBeUndefined();
 });
+
+it('a restarted drill with paused work counts its lag from its first write', async () => {
+  await expect(new Life(105).run()).resolves.toBeUndefined();
+});
