@@ -7,10 +7,11 @@ import { connect } from '../../client/index.ts';
 import { Dtp, eventually, untilWhole, useClusters } from '../cluster/harness.ts';
 import { presentPackage, programsOf, releases, run } from './installed.ts';
 import { firstRelease } from './released.ts';
+import { testedReleases } from './tested-releases.ts';
 
 const makeCluster = useClusters();
 
-describe.each(releases)('the programs of %s', (release) => {
+describe.each(testedReleases(...releases))('the programs of %s', (release) => {
   let urls: readonly string[] = [];
   beforeAll(async () => {
     // Programs of later releases change the membership, which is slow with many partitions, and restart nodes, which

@@ -13,8 +13,8 @@ export interface HttpResponse {
 
 type Options = https.RequestOptions & { readonly signal: AbortSignal; readonly timeout: number };
 
-/** The fields of `ERR_PROXY_TUNNEL`. */
-type TunnelError = Error & { readonly statusCode?: number; readonly proxyTunnelTimeout?: number };
+/** `ERR_PROXY_TUNNEL` has the status with which the proxy has refused. */
+type TunnelError = Error & { readonly statusCode?: number };
 
 /** A null proxy is the direct route. */
 export class Route {
@@ -69,7 +69,7 @@ export class Route {
       request.on('timeout', onSilence ?? (() => request.destroy(new Error('the connection has stalled'))));
       request.on('error', (error: TunnelError) => {
         if (error.statusCode !== undefined) resolve({ status: error.statusCode, headers: {}, body: Buffer.alloc(0) });
-        else reject(error.proxyTunnelTimeout === undefined ? error : new Error('the proxy does not answer'));
+        else reject(error);
       });
       request.end(body);
     });

@@ -264,7 +264,7 @@ it('refuses another site, and ends a request that is never completed', async () 
       () => 'read',
       () => 'blocked',
     );
-  expect(await foreign.evaluate(read, [`${address}/dashboard/keys`, tokens.operator])).toBe('blocked');
+  expect(await foreign.evaluate(read, [`${address}/dashboard/spaces`, tokens.operator])).toBe('blocked');
   expect(foreign.frames().map((frame) => frame.url())).not.toContain(`${address}/`);
   await foreign.close();
   site.close();

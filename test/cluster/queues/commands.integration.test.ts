@@ -86,7 +86,7 @@ it('lists, limits, cancels, skips and purges jobs, and asks first', async () => 
   await db.transaction((tx) => ['a', 'b', 'c', 'd'].map((id) => tx.enqueue(purge, `to ${id}`, { id, orderBy: 1 })));
   await db.schedule(purge, 'leap', { cron: '0 0 29 2 *', message: '' });
   expect(await run('limit purge --jobs 5 --per-ms 1000')).toBe('Limit of queue purge: 5 per 1 s.\n');
-  expect(await run('purge')).toMatch(/^purge +4 .* active, no worker, 5 per 1 s$/m);
+  expect(await run('list purge')).toMatch(/^purge +4 .* active, no worker, 5 per 1 s$/m);
   expect(await run('jobs purge')).toMatch(/^a +waiting .* has no worker\s+b +waiting .* behind an earlier job/m);
   expect(await run('job purge b')).toMatch(/ordering key: 1\n'to b'/);
   const unconfirmed = { code: 64, stderr: expect.stringMatching(/has 4 jobs[^]*pass --yes/) };

@@ -224,5 +224,7 @@ it('tunnels TLS, checks the name of the store, and gives up on a silent proxy', 
   const misnamed = { ...store.s3, proxy, endpoint: endpoint.replace('127.0.0.1', '127.0.0.2') };
   await expect(listBackups(target, { s3: misnamed })).rejects.toThrow(/through the proxy http:..127.*certificate/);
   const silent = { ...store.s3, endpoint, proxy: await listening(net.createServer()) };
-  await expect(listBackups(target, { s3: silent, timeoutMs: 100 })).rejects.toThrow('the proxy does not answer');
+  await expect(listBackups(target, { s3: silent, timeoutMs: 100 })).rejects.toThrow(
+    /through the proxy .*(stalled|timed out)/,
+  );
 });

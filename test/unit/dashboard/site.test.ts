@@ -60,12 +60,12 @@ describe('the site', () => {
     [{ 'sec-fetch-site': 'same-site' }, 403],
     [{ 'sec-fetch-site': 'cross-site' }, 403],
   ])('answers a request with %j by %i', async (headers, status) => {
-    expect(await statusOf(port, '/dashboard/keys', { ...own, ...headers })).toBe(status);
+    expect(await statusOf(port, '/dashboard/spaces', { ...own, ...headers })).toBe(status);
   });
 
   it('gives no data to a plain link, and accepts only GET', async () => {
-    expect(await statusOf(port, '/dashboard/keys', {})).toBe(403);
-    for (const method of ['POST', 'OPTIONS']) expect(await statusOf(port, '/dashboard/keys', own, method)).toBe(405);
+    expect(await statusOf(port, '/dashboard/spaces', {})).toBe(403);
+    for (const method of ['POST', 'OPTIONS']) expect(await statusOf(port, '/dashboard/spaces', own, method)).toBe(405);
   });
 
   it('limits the streams, and frees the place of one that ends', async () => {
@@ -81,10 +81,10 @@ describe('the site', () => {
   it('limits the requests in progress', async () => {
     const slow = Array.from({ length: siteLimits.requestsMax }, () => statusOf(port, '/dashboard/slow'));
     await until(() => expect(held).toHaveLength(siteLimits.requestsMax));
-    expect(await statusOf(port, '/dashboard/keys')).toBe(503);
+    expect(await statusOf(port, '/dashboard/spaces')).toBe(503);
     for (const release of held) release();
     expect(new Set(await Promise.all(slow))).toEqual(new Set([200]));
-    expect(await statusOf(port, '/dashboard/keys')).toBe(200);
+    expect(await statusOf(port, '/dashboard/spaces')).toBe(200);
   });
 
   it('disconnects a page that does not read', async () => {
