@@ -1,5 +1,5 @@
 /** Whether a database loses nothing if it passes over a run of another one. */
-import { isSignOfLife } from '../../jobs/queue/rows/restored.ts';
+import { isSignOfLife, valueToCompare } from '../../jobs/queue/rows/restored.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { EntryKind } from '../../formats/ledger/entry.ts';
 import { changesIn, decodePart } from '../../formats/ledger/pending.ts';
@@ -10,7 +10,7 @@ import { Backup } from '../backup.ts';
 import type { RawCluster } from '../cluster.ts';
 import { BackupFault, unlessDamaged } from '../fault.ts';
 import { reconcile } from '../restore/reconcile.ts';
-import { allKeys, isSameValue, join, type Pair, type Row } from '../rows.ts';
+import { allKeys, isSameValue, join, type Pair, type Row, type Rows } from '../rows.ts';
 import type { Branch, Catalog } from './catalog.ts';
 import { segmentsOf } from './plan.ts';
 
@@ -66,13 +66,18 @@ async function hasUsers(cluster: RawCluster, { value }: Row): Promise<boolean> {
   return isDeepStrictEqual({ ...stored, mask: null }, { ...present, mask: null });
 }
 
+/** The run's database was restored, and that has marked its jobs. */
+async function* comparable(batches: Rows): AsyncGenerator<Row[]> {
+  for await (const rows of batches) yield rows.map((row) => ({ ...row, value: valueToCompare(row.key, row.value) }));
+}
+
 /** Whether the database has exactly the rows of the run's newest backup. */
 async function equalsBackup(cluster: RawCluster, catalog: Catalog, branch: Branch): Promise<boolean> {
   const { value: base } = await catalog.bases(branch).next();
   const compare = async (name: string): Promise<boolean> => {
     const backup = await Backup.open(catalog.series.folder(name));
     const { missing, different, extra } = await cluster.during({ isBackup: true }, (now) =>
-      reconcile(cluster, join(backup.rows(), now.rows(allKeys)), { now: now.at, repairs: [] }),
+      reconcile(cluster, join(comparable(backup.rows()), comparable(now.rows(allKeys))), { now: now.at, repairs: [] }),
     );
     return missing + different + extra === 0;
   };

@@ -27,3 +27,7 @@ it('an empty owner may release the lock during a deployment, before its first wr
 it('a restarted drill with paused work counts its lag from its first write', async () => {
   await expect(new Life(105).run()).resolves.toBeUndefined();
 });
+
+it('a visitor that has only restored a job, and taken a backup, locks nobody out', async () => {
+  await expect(new Life(294).run()).resolves.toBeUndefined();
+});

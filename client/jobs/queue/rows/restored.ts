@@ -9,6 +9,7 @@ import type { Key, Value, Version } from '../../../wire/messages/transaction.ts'
 import { isFeatureKey } from '../../../wire/placement/feature-range.ts';
 import { decodeValue, encodeValue } from '../../../wire/values/values.ts';
 import { isMessageFamily, isRestoredJob, isScheduleKey, type Envelope } from './rows.ts';
+import { without } from '../../../wire/without.ts';
 
 /** What a restore knows of the state that it restores. */
 export interface Source {
@@ -38,6 +39,13 @@ function marked(key: Key, version: Version, value: Value, newClusters: number, s
     // A client can store any bytes under such a key. They must not prevent the restore.
     return value;
   }
+}
+
+/** The same bytes for a row before and after any restore. */
+export function valueToCompare(key: Key, value: Value): Value {
+  const restored = valueToRestore(key, 0, value);
+  if (restored === value || restored === null || !isMessageFamily(decodeKey(key)[0])) return restored;
+  return encodeValue(without(decodeValue(restored) as Envelope, 'restored', 'originOrder'));
 }
 
 /** Whether the row only says that a worker of a queue is alive. No such worker runs in a restored database. */
