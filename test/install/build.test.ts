@@ -35,7 +35,7 @@ beforeEach(() => {
     cpSync(path.join(root, file), inProject(file));
   symlinkSync(path.join(root, 'node_modules'), inProject('node_modules'), 'junction');
   const entry = { import: { default: './dist/client/index.js' }, require: { default: './dist/cjs/index.cjs' } };
-  write('package.json', JSON.stringify({ type: 'module', exports: { '.': entry } }));
+  write('package.json', JSON.stringify({ type: 'module', engines: { node: '>=26' }, exports: { '.': entry } }));
   write('package-lock.json', JSON.stringify({ packages: {} }));
   write('.ci/tools/package.json', JSON.stringify({ dependencies: {} }));
   write('.ci/tools/package-lock.json', JSON.stringify({ packages: {} }));

@@ -102,28 +102,26 @@ describe('a file lock', () => {
 });
 
 describe('flushing a directory', () => {
-  async function failFlushes(code) {
+  function failFlushes(code) {
     const error = Object.assign(new Error(code), { code, syscall: 'fsync' });
     const failIfDirectory = (descriptor) => {
       if (fs.fstatSync(descriptor).isDirectory()) throw error;
     };
-    const handle = await fs.promises.open(directory.path);
-    await handle.close();
-    const prototype: typeof handle = Object.getPrototypeOf(handle);
-    vi.spyOn(prototype, 'sync').mockImplementation(async function () {
-      failIfDirectory(this.fd);
-    });
+    const later = vi
+      .spyOn(fs, 'fsync')
+      .mockImplementation((descriptor, done) => done(fs.fstatSync(descriptor).isDirectory() ? error : null));
     // Node.js loads the built modules itself, so vi.mock would not reach them.
     const spy = vi.spyOn(fs, 'fsyncSync').mockImplementation(failIfDirectory);
     syncBuiltinESMExports();
     onTestFinished(() => {
       spy.mockRestore();
+      later.mockRestore();
       syncBuiltinESMExports();
     });
   }
 
   it.each(['EINVAL', 'ENOTSUP'])('may be refused with %s, for backups and for nodes', async (code) => {
-    await failFlushes(code);
+    failFlushes(code);
     const folder = new DiskFolder(join(directory.path, 'new', 'backup'));
     await folder.write('a', Buffer.from('x'));
     await folder.rename('a', 'b');
@@ -134,7 +132,7 @@ describe('flushing a directory', () => {
   });
 
   it('still fails when the disk does', async () => {
-    await failFlushes('EIO');
+    failFlushes('EIO');
     await expect(new DiskFolder(directory.path).write('a', Buffer.from('x'))).rejects.toThrow('EIO');
     expect(() => syncDirectory(directory.path)).toThrow('EIO');
   });
