@@ -241,7 +241,7 @@ it('has the rights of its user and no more, also after they change', async () =>
   await waitForText('.rows', '["account",1]', clerk);
   await screenshot(clerk, 'clerk');
   const statusOf = async (route: string) => (await api(route, { authorization: `Bearer ${tokens.clerk}` })).status;
-  const routes = ['key?key=counter', 'trace?transaction=n1:1:1', 'queue?name=other', 'queue?name=mails'];
+  const routes = ['key?key=counter', 'trace?transaction=n1:1:1', 'jobs?name=other', 'jobs?name=mails'];
   expect(await Promise.all(routes.map(statusOf))).toEqual([403, 403, 403, 200]);
   await db.access.removeUser('clerk');
   await waitForText('h1', 'Log in', clerk);
