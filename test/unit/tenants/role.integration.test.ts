@@ -69,14 +69,14 @@ it('a tenant’s role exports, imports, restores and browses its tenant, and lea
     expect(await dtp(token, command)).toMatchObject({ code: 7, stdout: '' });
 
   const dashboard = new Api(ann);
-  const { body } = await dashboard.answer('keys', 'prefix=[["org","acme"]]');
+  const { body } = await dashboard.answer('rows', 'key=[["org","acme"]]');
   expect(body.rows.map(({ key }) => key)).toEqual(['[["org","acme"],"user",1]', '[["org","acme"],"user",2]']);
   await db.set(user.in('acme', 'eu')(1), {});
-  expect((await new Api(db).answer('keys', 'prefix=[["org","acme"]]')).body.rows).toEqual(body.rows);
+  expect((await new Api(db).answer('rows', 'key=[["org","acme"]]')).body.rows).toEqual(body.rows);
   const { transaction } = await db.set(user.in('globex')(2), {});
   for (const request of [
-    'keys?',
-    'keys?prefix=org',
+    'rows?',
+    'rows?key=org',
     'key?key=[["org","globex"],"user",1]',
     `trace?transaction=${transaction}`,
   ])
