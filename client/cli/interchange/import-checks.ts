@@ -10,6 +10,7 @@ import { storedEntriesOf } from '../../data/indexes/entries.ts';
 import { formatKey } from '../data/keys.ts';
 import { withDateAdvice } from '../data/typed-values.ts';
 import { notDefined } from '../definitions.ts';
+import { inCurrentVersion } from './conversion.ts';
 import { encodeAsItIs, InvalidRecord, type Entry } from './entry.ts';
 import { FilledFields } from './filled-fields.ts';
 
@@ -90,7 +91,7 @@ export class RecordEncoder {
     const accepted = [...(entry.keyFields ?? []), ...(versioning?.droppedSince(version) ?? [])];
     const output = decodeOf(key, value);
     const lost = droppedFields(input, output).filter((path) => acceptedAs(path, accepted) === undefined);
-    if (lost.length > 0) {
+    if (lost.length > 0 && this.#options.key !== undefined) {
       const flags = [...new Set(lost.map(fieldNameOf))]
         .slice(0, 20)
         .map((each) => `--drop-field ${JSON.stringify(each)}`);
@@ -101,6 +102,9 @@ export class RecordEncoder {
       );
     }
     this.filled.note(key, input, output);
-    return value;
+    // An export has what was stored, and a stored row may have fields that its schema strips.
+    return lost.length === 0
+      ? value
+      : inCurrentVersion(key, encodeAsItIs({ ...entry, schemaVersion: version, oldestReader }));
   }
 }

@@ -46,9 +46,9 @@ it('import checks the whole file against the schema and the unique indexes befor
 
   // The first and the last row swap their values, across transactions.
   const mailOf = (id) => (id === 0 || id === count - 1 ? `m${count - 1 - id}` : `m${id}`);
-  const all = Array.from({ length: count }, (_, id) => [id, { mail: mailOf(id), visits: 1 }]);
-  expect(await load(fresh, [0, { mail: 'm0', extra: true }])).toMatchObject(says(65, '--drop-field "extra"'));
+  const all = Array.from({ length: count }, (_, id) => [id, { mail: mailOf(id), visits: 1, extra: true }]);
   expect(await load(fresh, ...all)).toMatchObject({ code: 0 });
+  expect(await db.get(['user', 1])).toMatchObject({ extra: true });
   expect((await db.first(app.user.by.mail.equals('m0'))).key).toEqual(['user', count - 1]);
   expect(await db.reindex(app.user, { dryRun: true })).toEqual({ rows: count + 1, ...clean });
   expect((await load(fresh, ...all)).stdout).toContain(`0 keys added; ${count + 1} there already`);
