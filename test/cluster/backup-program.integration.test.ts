@@ -26,10 +26,10 @@ it('an encrypted cluster with logins needs a key and rights, and its users are r
     await cluster.start();
     return [cluster, await logIn(cluster, (await cluster.dtp('user', 'rescue', '--node', 'n1')).stdout.trim())];
   };
-  const [cluster, admin] = await start();
+  const [cluster, rescuer] = await start();
   const series = path.join(cluster.directory, 'series');
+  const admin = await logIn(cluster, (await rescuer.access.addUser('root', { roles: ['admin'] })).token);
   await admin.set('a', 1);
-  await admin.access.addUser('root', { roles: ['admin'] });
   const tokenOf = async (name: string, operate: boolean): Promise<string> => {
     await admin.access.setRole(name, { read: [[]], operate });
     await admin.access.addUser(name, { roles: [name] });

@@ -84,7 +84,7 @@ const statements = {
 };
 
 describe.each(['postgres', 'mysql'])('%s', (dialect) => {
-  it.each(Object.entries(statements[dialect]))('takes the failure of %s for: %s', async (text, expected) => {
+  it.each(Object.entries(statements[dialect]))('takes the failure of %j for: %s', async (text, expected) => {
     const { participant } = await setUp('Kysely', dialect);
     expect(await rowOf(async (tx) => (await tx.join(participant)).query(text))).toBe(expected);
   });
